@@ -23,6 +23,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let name = ServerName::try_from(name.clone())?;
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(ca_file)?)?;
+
     let config = ClientConfig::builder_with_provider(Arc::new(connection::tls::crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
@@ -34,6 +35,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         config.resumption = rustls::client::Resumption::disabled();
         get_readyz(address, &name, Arc::new(config))?;
     }
+
     Ok(())
 }
 
@@ -45,6 +47,7 @@ fn get_readyz(
     let mut connection = ClientConnection::new(config, name.clone())?;
     let mut socket = TcpStream::connect(address)?;
     socket.set_nodelay(true)?;
+
     let mut stream = Stream::new(&mut connection, &mut socket);
     stream.write_all(b"GET /readyz HTTP/1.1\r\nHost: kubernetes\r\nConnection: close\r\n\r\n")?;
     let mut response = [0; 512];

@@ -76,9 +76,11 @@ pub fn can_strace() -> bool {
 /// If the test fails in that process.
 pub fn in_own_process(body: impl FnOnce()) {
     const ISOLATION_VARIABLE: &str = "BAREPLANE_ISOLATED_TEST";
+
     if env::var_os(ISOLATION_VARIABLE).is_some() {
         return body();
     }
+
     let output = Command::new(env::current_exe().expect("the test program has a path"))
         .args(["--exact", &test_name()])
         .env(ISOLATION_VARIABLE, "1")

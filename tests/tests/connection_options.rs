@@ -65,6 +65,7 @@ fn help_texts(command_line: &[&str]) -> Vec<(String, String)> {
         .output()
         .expect("a built command starts");
     assert!(output.status.success(), "{command_line:?}: {}", String::from_utf8_lossy(&output.stderr));
+
     let help = String::from_utf8(output.stdout).expect("the help is UTF-8");
     let listed =
         help.lines().skip_while(|line| *line != "Commands:").skip(1).take_while(|line| !line.is_empty());
@@ -94,6 +95,7 @@ fn every_http_command_offers_all_connection_options() {
             .map(|(line, help)| (line, missing_options(&help)))
             .collect();
         connecting.retain(|(_, missing)| missing.len() < OPTIONS.len());
+
         let is_complete = !connecting.is_empty() && connecting.iter().all(|(_, missing)| missing.is_empty());
         match EXCEPTIONS.iter().find(|(names, _)| names.contains(&tool.name.as_str())) {
             Some((_, reason)) if is_complete => {
@@ -103,6 +105,7 @@ fn every_http_command_offers_all_connection_options() {
             _ => {}
         }
     }
+
     assert!(
         violations.is_empty(),
         "flatten http_options::{{TlsArgs, ProxyArgs}}:\n{}",

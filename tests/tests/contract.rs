@@ -65,6 +65,7 @@ fn help_shows_examples_and_statuses_and_both_schemas_exist() {
             "--help does not tell the statuses",
         )?;
         ensure(help_text.contains("Examples:\n  $ "), "--help shows no example")?;
+
         for direction in ["in", "out"] {
             let schema = run_command(&tool.name, &["--schema", direction]);
             let schema: serde_json::Value =
@@ -120,6 +121,7 @@ fn a_file_is_accepted_as_operand_and_by_option() {
                 .into_iter()
                 .find(|name| help.contains(&format!("  {name} <")));
             ensure(!has_operand || option.is_some(), &format!("{verbs:?} has no option for its operand"))?;
+
             for form in option.filter(|_| has_operand).into_iter().flat_map(|name| [vec![name], vec![]]) {
                 // The parser reads from left to right, and `--help` ends it before anything runs.
                 let args: Vec<_> =
@@ -128,6 +130,7 @@ fn a_file_is_accepted_as_operand_and_by_option() {
                 ensure(!message.contains("unexpected argument"), &format!("{args:?}: {message}"))?;
             }
         }
+
         Ok(())
     });
 }
@@ -170,6 +173,7 @@ fn a_full_disk_is_reported_as_retryable() {
             .output()
             .map_err(|error| error.to_string())?;
         let message = String::from_utf8_lossy(&output.stderr);
+
         ensure(output.status.code() == Some(3), "status is not 3")?;
         ensure(
             message.contains("writing standard output: No space left"),
@@ -198,12 +202,14 @@ fn retry_forwards_a_signal_and_passes_on_the_exit_status() {
         .stdout(File::create("/dev/null").expect("the null device"))
         .spawn()
         .expect("retry starts");
+
     // retry has installed its signal handlers by the time its child runs.
     let children_path = format!("/proc/{0}/task/{0}/children", child.id());
     let has_no_child = || std::fs::read_to_string(&children_path).is_ok_and(|running| running.is_empty());
     while has_no_child() && started_at.elapsed() < Duration::from_mins(1) {
         std::thread::sleep(Duration::from_millis(10));
     }
+
     let kill_status =
         Command::new("sh").args(["-c", &format!("kill {}", child.id())]).status().expect("kill starts");
     assert!(kill_status.success());

@@ -78,11 +78,13 @@ impl Kind {
             let (path, value) = row.split_once(' ')?;
             Some(with_value(document, &format!("/{}", path.replace('.', "/")), read_yaml(value)?))
         };
+
         let others = read(format!("tests/keys/other-{}-keys.yaml", self.name));
         assert_eq!((self.problems)(&others), []);
         let mut group = example.clone();
         let mut documents = vec![example.clone()];
         documents.extend(read_yaml(&others));
+
         for line in tables.lines().filter(|line| !line.starts_with(['#', '-'])) {
             if line.starts_with("$ ") {
                 group = example.clone();
@@ -92,6 +94,7 @@ impl Kind {
                 documents.extend(change(&group, row));
             }
         }
+
         let mut found = BTreeMap::new();
         for document in documents.iter().filter(|document| (self.problems)(&to_yaml(document)).is_empty()) {
             let mut keys = Vec::new();
@@ -100,10 +103,12 @@ impl Kind {
                 found.entry(without_indexes(&path)).or_insert_with(|| (document.clone(), pointer));
             }
         }
+
         let names: BTreeSet<_> = found.keys().flat_map(|path| path.split(['.', '['])).collect();
         let schema = serde_json::from_str(&read(format!("schemas/{}.json", self.name))).expect("a schema");
         let mut in_schema = Vec::new();
         collect_keys(&schema, "", "", &mut in_schema);
+
         let in_schema =
             in_schema.iter().filter_map(|(pointer, _)| Some(pointer.rsplit_once("/properties/")?.1));
         let absent: BTreeSet<_> =
@@ -141,6 +146,7 @@ impl Kind {
                 }
             }
         }
+
         assert!(count > 300 && failures.is_empty(), "{count} hints\n{}", failures.join("\n"));
     }
 
@@ -162,6 +168,7 @@ impl Kind {
             problems.retain(|problem| !CONFLICTS.iter().any(|text| problem.message.contains(text)));
             failures.extend(problems.iter().map(|problem| format!("{line}: {problem}")));
         }
+
         assert!(failures.is_empty(), "{}", failures.join("\n"));
     }
 
@@ -182,6 +189,7 @@ impl Kind {
                 warned.insert(path.clone());
             }
         }
+
         warned
     }
 }
@@ -213,6 +221,7 @@ fn advised_text(problem: &Problem) -> Option<&str> {
     if let Some(rest) = hint.strip_prefix("did you mean `") {
         return rest.split('`').next();
     }
+
     let text = hint.strip_prefix("write ")?;
     let has_placeholder = ["NAME", "NEW", "PORT"].iter().any(|word| text.contains(word));
     let is_prose = text.contains(' ') && !text.starts_with(['[', '{', '"']) && !text.ends_with([']', '}']);
@@ -279,10 +288,12 @@ fn commands_refuse_an_empty_protection_and_accept_their_example() {
         ("lb-render --node lb1", example("platform") + "hardening:"),
         ("dag-render", example("pipeline").replacen("topics:\n", "topics:\n  extra: {schema:}\n", 1)),
     ];
+
     runs.extend(
         ["approval:", "branches:", "tags:", "user:"].map(|key| ("ci-render --target gitlab", stage(key))),
     );
     common::build(["inventory", "lb-render", "dag-render", "ci-render"].into_iter());
+
     let file = tempfile::NamedTempFile::new().unwrap();
     for (line, document) in runs {
         let run = |text: &str| {

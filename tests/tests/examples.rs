@@ -29,6 +29,7 @@ fn examples_print_the_documented_output() {
                 .filter(|path| path.extension().is_some_and(|extension| extension == "md")),
         );
     }
+
     let results = common::parallel_map(&sources, |source| run_examples(source, &tools));
     // A run for selected commands may find no runnable example.
     assert!(results.iter().any(|(count, _)| *count > 0) || !is_full_run, "no examples found");
@@ -41,6 +42,7 @@ fn run_examples(source: &Path, tools: &[common::Tool]) -> (usize, String) {
     let source_text = std::fs::read_to_string(source).expect("sources are readable");
     let mut blocks = console_blocks(&source_text);
     blocks.retain(|block| !prompts(block).any(common::uses_skipped_tool));
+
     let is_used = |name: &str| {
         blocks.iter().flat_map(|block| prompts(block)).any(|prompt| common::mentions(prompt, name))
     };
@@ -48,10 +50,12 @@ fn run_examples(source: &Path, tools: &[common::Tool]) -> (usize, String) {
     if blocks.is_empty() || !test_support::has_programs(&programs) {
         return (0, String::new());
     }
+
     // A separately built command takes minutes to build, so a mention in prose is not enough.
     common::build(tools.iter().map(|tool| tool.name.as_str()).filter(|name| {
         if common::BUILT_SEPARATELY.contains(name) { is_used(name) } else { source_text.contains(name) }
     }));
+
     let dir = tempfile::tempdir().expect("a temporary folder");
     copy_dir(&common::root().join("tests/fixtures/examples"), dir.path());
     let mut differences = String::new();
@@ -63,6 +67,7 @@ fn run_examples(source: &Path, tools: &[common::Tool]) -> (usize, String) {
             let _ = writeln!(differences, "{}:\n{difference}", source.display());
         }
     }
+
     (blocks.len(), differences)
 }
 
@@ -98,6 +103,7 @@ fn replay(block: &str, dir: &Path) -> String {
             .expect("bash starts");
         let _ = write!(actual_output, "$ {command}\n{}", String::from_utf8_lossy(&output.stdout));
     }
+
     actual_output
 }
 

@@ -129,6 +129,7 @@ fn a_key_works_under_either_name_but_not_under_both() {
     fs::create_dir(directory.join("etc")).unwrap();
     fs::write(directory.join("etc/os-release"), "ID=debian\nVERSION_ID=12\n").unwrap();
     fs::write(directory.join("scan"), INCOMPLETE_SCAN).unwrap();
+
     for RenamedKey { name, alias, command, document, valid_value } in
         RENAMED_KEYS.iter().filter(|key| is_selected(key.command))
     {

@@ -12,6 +12,7 @@ use crate::common;
 fn records_events_and_runs_hooks_in_order_while_a_hook_is_busy() {
     let dir = tempfile::tempdir().expect("a temporary folder");
     let path = |name: &str| dir.path().join(name);
+
     // Each hook blocks until the last event is in the state file, which takes longer than --timeout.
     let script = "until grep -q '\"state\":\"fault\"' vrrp.json; do sleep 0.05; done\nsleep 0.3\necho $VRRP_STATE >>ran\n";
     fs::write(path("hook"), script).expect("a hook is written");
@@ -24,15 +25,18 @@ fn records_events_and_runs_hooks_in_order_while_a_hook_is_busy() {
             .stdout(Stdio::null())
             .spawn();
         children.push(child.expect("ha-notify starts"));
+
         let expected = format!("\"state\":\"{}\"", state.to_lowercase());
         let started_at = Instant::now();
         while !fs::read_to_string(path("vrrp.json")).is_ok_and(|states| states.contains(&expected)) {
             assert!(started_at.elapsed() < Duration::from_mins(1), "{state} is not remembered");
             thread::sleep(Duration::from_millis(10));
         }
+
         // Give the process time to queue for its hook.
         thread::sleep(Duration::from_millis(100));
     }
+
     for mut child in children {
         assert!(child.wait().expect("ha-notify exits").success());
     }

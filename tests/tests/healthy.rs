@@ -19,6 +19,7 @@ fn a_cluster_built_by_kubeadms_guides_passes() {
     for command in TREE_CHECKERS {
         assert_no_failures(&check_tree(command, &cluster.join("k8s-cp1"), "k8s-cp1", &document));
     }
+
     assert_no_failures(&collect_records("net-plan", &["check"], &[&document]));
     assert_no_failures(&verify_cluster(&cluster));
     let guide = common::root().join("tests/fixtures/kubeadm-guide");
@@ -37,6 +38,7 @@ fn a_cluster_with_kubespray_defaults_passes() {
     for command in TREE_CHECKERS {
         assert_no_failures(&check_tree(command, &cluster.join("node1"), "node1", &document));
     }
+
     assert_no_failures(&collect_records("net-plan", &["check"], &[&document]));
     assert_no_failures(&verify_cluster(&cluster));
     let args = ["check", "--platform", document.to_str().expect("a plain path")];
@@ -53,11 +55,13 @@ fn a_cluster_prepared_by_our_commands_passes() {
     let dir = tempfile::tempdir().expect("a folder for the node");
     let document = common::root().join("tests/fixtures/examples/platform.yaml");
     let node = dir.path().join("cp1");
+
     // Simulate a fresh host by removing the files that the guide adds to the distribution.
     copy_tree(&cluster_fixtures().join("kubeadm/k8s-cp1"), &node);
     for guide_file in ["etc/hosts", "etc/hostname", "etc/modules-load.d/k8s.conf", "etc/sysctl.d/k8s.conf"] {
         std::fs::remove_file(node.join(guide_file)).expect("the guide's file is there");
     }
+
     std::fs::remove_dir_all(node.join("etc/containerd")).expect("the guide's folder is there");
     for command in TREE_CHECKERS {
         let root = node.to_str().expect("a plain path");
@@ -65,11 +69,13 @@ fn a_cluster_prepared_by_our_commands_passes() {
         assert!(apply_output.status.success(), "{command}: {apply_output:?}");
         assert_no_failures(&check_tree(command, &node, "cp1", &document));
     }
+
     assert_no_failures(&collect_records("net-plan", &["check"], &[&document]));
     let out = dir.path().join("balancers");
     let render_output =
         run_command("lb-render", &["--out", out.to_str().expect("a plain path")], &[&document]);
     assert!(render_output.status.success(), "{render_output:?}");
+
     let files =
         ["haproxy/haproxy.cfg", "keepalived/keepalived.conf", "systemd/system/bareplane-vipcheck.service"];
     let files: Vec<_> = ["lb1", "lb2"]

@@ -29,6 +29,7 @@ fn sources(directory: &Path) -> Vec<String> {
             texts.push(lines.collect::<Vec<_>>().join("\n").replace("\\\n", "").replace("\\`", "`"));
         }
     }
+
     texts
 }
 
@@ -54,15 +55,18 @@ fn recommendations(text: &str, name: &str) -> Vec<Vec<String>> {
             if !(is_quoted || is_verb || is_value || bare.starts_with("--")) {
                 break;
             }
+
             words.push(bare.to_owned());
             if !is_quoted && word.ends_with([',', '.', ':', ')']) {
                 break;
             }
         }
+
         if !words.is_empty() && before.ends_with(['`', '"', ' ', '(']) {
             found.push(words);
         }
     }
+
     found
 }
 
@@ -71,6 +75,7 @@ fn refusal(program: &Path, args: &[String]) -> Option<String> {
     let mut command = Command::new(program);
     command.args(args).args(["--help", "--help"]).env_remove("BAREPLANE_PLATFORM").stdin(Stdio::null());
     let message = String::from_utf8_lossy(&command.output().expect("the program starts").stderr).into_owned();
+
     // A value in capitals or braces is a placeholder.
     let value = message.split_once("invalid value '").and_then(|(_, rest)| rest.split('\'').next());
     let is_literal =
@@ -93,6 +98,7 @@ fn recommended_command_lines_are_accepted() {
     let texts = ["lib", "tools", "scripts"].map(|name| sources(&common::root().join(name))).concat();
     let mut count = 0;
     let mut refusals = BTreeSet::new();
+
     // `retry` is also an ordinary word, and `bareplane` starts other commands.
     for (name, program) in programs().iter().filter(|(name, _)| name != "retry") {
         let lines: BTreeSet<_> = texts.iter().flat_map(|text| recommendations(text, name)).collect();
@@ -109,6 +115,7 @@ fn recommended_command_lines_are_accepted() {
             refusals.extend(variants.filter_map(|args| refusal(program, &args)));
         }
     }
+
     assert!(count > 0 && refusals.is_empty(), "{}", refusals.into_iter().collect::<String>());
 }
 

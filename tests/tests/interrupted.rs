@@ -23,6 +23,7 @@ fn run_and_terminate(dir: &Path, tool: &str, args: &[&str], (program, script): (
     let program = dir.join(program);
     fs::write(&program, format!("#!/bin/sh\n{script}\n")).expect("a program is written");
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("the program is made executable");
+
     let search_path = std::env::var("PATH").expect("there is a PATH");
     let mut child = Command::new(common::binary(tool))
         .args(args)
@@ -33,6 +34,7 @@ fn run_and_terminate(dir: &Path, tool: &str, args: &[&str], (program, script): (
         .stdout(Stdio::null())
         .spawn()
         .expect("the command starts");
+
     let program_pid = loop {
         match fs::read_to_string(dir.join("begun")) {
             Ok(pid) if pid.ends_with('\n') => break pid.trim().to_owned(),
@@ -40,6 +42,7 @@ fn run_and_terminate(dir: &Path, tool: &str, args: &[&str], (program, script): (
         }
         assert!(child.try_wait().expect("the status is readable").is_none(), "the command exited too early");
     };
+
     terminate(&child);
     assert_eq!(child.wait().expect("the command exits").signal(), Some(15));
     program_pid
@@ -59,6 +62,7 @@ fn package_installation_finishes_before_a_signal_ends_the_command() {
         test_support::skip("needs apt-get, and root for the node's lock");
         return;
     }
+
     let dir = tempfile::tempdir().expect("a temporary folder");
     // The fake apt-get reports an upgrade only after `update` has run.
     let update_script = "case \" $* \" in *' update '*) : >lists; exit ;; esac; [ -e lists ] || exit 0";
@@ -79,6 +83,7 @@ fn a_signal_ends_a_command_whose_output_is_blocked() {
         .stderr(writer)
         .spawn()
         .expect("retry starts");
+
     // retry prints the program's output after the program has exited, and the output overfills the pipe.
     reader.read_exact(&mut [0]).expect("retry writes output");
     terminate(&child);
@@ -86,6 +91,7 @@ fn a_signal_ends_a_command_whose_output_is_blocked() {
     while child.try_wait().expect("the status is readable").is_none() && started_at.elapsed().as_secs() < 10 {
         thread::sleep(Duration::from_millis(50));
     }
+
     child.kill().expect("retry can be killed");
     assert_eq!(child.wait().expect("retry exits").code(), Some(3));
 }

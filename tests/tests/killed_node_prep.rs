@@ -19,6 +19,7 @@ fn the_next_run_completes_a_killed_apply() {
     if !test_support::can_strace() {
         return;
     }
+
     let applied_snapshot = {
         let (tree, _) = create_tree();
         assert!(node_prep(tree.path(), "apply", None).success());
@@ -67,6 +68,7 @@ fn kill_at_every_syscall(
             kills += 1;
         }
     }
+
     kills
 }
 
@@ -80,6 +82,7 @@ fn create_tree() -> (tempfile::TempDir, TreeSnapshot) {
     };
     write("platform.yaml", EXAMPLE_PLATFORM);
     write("etc/fstab", "/swap.img\tnone\tswap\tsw\t0\t0\r\n/dev/sda1 / ext4 defaults 0 1");
+
     write("etc/hostname", "debian\n");
     write("etc/systemd/system/data.swap", "[Swap]\nWhat=/data\n");
     write("lib/systemd/system/dev-sdb1.swap", "[Swap]\nWhat=/dev/sdb1\n");
@@ -100,6 +103,7 @@ fn node_prep(tree: &Path, subcommand: &str, kill: Option<(&str, usize)>) -> Exit
         }
         None => Command::new(common::binary("node-prep")),
     };
+
     command.arg(subcommand).arg("--root").arg(tree).args(["--host", "w1"]);
     if subcommand != "undo" {
         command.args(["--only", "swap,hostname,sysctl"]).arg(tree.join("platform.yaml"));
@@ -126,5 +130,6 @@ fn snapshot(root: &Path) -> TreeSnapshot {
             }
         }
     }
+
     entries
 }

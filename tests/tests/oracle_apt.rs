@@ -43,6 +43,7 @@ fn apt_fetches_the_repository_once_and_other_sources_as_before() {
     if !has_apt_and_gpg() {
         return;
     }
+
     let sources_list = prop::sample::subsequence(SOURCES_LIST_LINES.to_vec(), 0..=SOURCES_LIST_LINES.len())
         .prop_map(|lines| lines.concat());
     let extra_list = sources_list.clone();
@@ -54,6 +55,7 @@ fn apt_fetches_the_repository_once_and_other_sources_as_before() {
         tree.write("etc/apt/sources.list", sources_list.as_bytes());
         tree.write("etc/apt/sources.list.d/b.list", extra_list.as_bytes());
         tree.write("etc/apt/sources.list.d/c.sources", stanzas.trim_end_matches('\n').as_bytes());
+
         let urls_before = tree.index_urls();
         let files_before = tree.files();
         let apply_output = tree.run("apply", &["--key", "key.asc"]);
@@ -63,15 +65,18 @@ fn apt_fetches_the_repository_once_and_other_sources_as_before() {
             "{}",
             String::from_utf8_lossy(&apply_output.stderr)
         );
+
         let is_kubernetes = |url: &String| url.contains("core:/stable:") || url.contains("kubernetes-xenial");
         let urls_after = tree.index_urls().expect("apt accepts the new sources");
         let other_urls: BTreeSet<String> =
             urls_after.iter().filter(|url| !is_kubernetes(url)).cloned().collect();
+
         // If the original sources conflict, apt rejects them all, so there is nothing to compare with.
         let urls_before = urls_before.map_or(other_urls.clone(), |urls_before| {
             urls_before.into_iter().filter(|url| !is_kubernetes(url)).collect()
         });
         prop_assert_eq!(&other_urls, &urls_before);
+
         let kubernetes_urls: Vec<_> = urls_after.iter().filter(|url| is_kubernetes(url)).collect();
         prop_assert_eq!(kubernetes_urls, [&format!("{EXPECTED_REPOSITORY}InRelease")]);
         let second_apply = tree.run("apply", &[]);
@@ -90,14 +95,17 @@ fn apt_trusts_the_key_and_pins_the_platform_version() {
     if !has_apt_and_gpg() {
         return;
     }
+
     let mirror = Mirror::new();
     let keys = Keyring::new();
     let valid_key = keys.generate("good@example.org", "20250101T000000", "never");
     mirror.sign(&keys, "good@example.org");
+
     let tree = DebianTree::new();
     tree.write("good.gpg", &valid_key);
     let apply_output = tree.run("apply", &["--key", "good.gpg", "--mirror", &mirror.url()]);
     assert_eq!(apply_output.status.code(), Some(0), "{}", String::from_utf8_lossy(&apply_output.stderr));
+
     let update_output = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
     assert!(is_trusted(&update_output), "{}", combined_output(&update_output));
     let policy = combined_output(&tree.apt("apt-cache", &["policy", "kubelet"]));
@@ -109,6 +117,7 @@ fn apt_rejects_the_keys_that_check_reports() {
     if !has_apt_and_gpg() {
         return;
     }
+
     let mirror = Mirror::new();
     let keys = Keyring::new();
     let expired_key = keys.generate("expired@example.org", "20221102T000000", "2024-11-02");
@@ -117,6 +126,7 @@ fn apt_rejects_the_keys_that_check_reports() {
         "Types: deb\nURIs: {}/core:/stable:/v1.36/deb/\nSuites: /\nSigned-By: /etc/apt/keyrings/k",
         mirror.url()
     );
+
     let cases = [
         ("expired@example.org", "gpg", expired_key, "key-expired"),
         ("other@example.org", "asc", unarmored_key, "key-form"),
@@ -131,6 +141,7 @@ fn apt_rejects_the_keys_that_check_reports() {
         let update_output = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
         assert!(!is_trusted(&update_output), "{check}: {}", combined_output(&update_output));
     }
+
     // After `apply` has fixed the key's format, apt trusts it.
     let tree = DebianTree::new();
     tree.write("etc/apt/sources.list.d/k.sources", format!("{stanza}.asc\n").as_bytes());
@@ -255,6 +266,7 @@ impl Mirror {
                 "0".repeat(64)
             )
         };
+
         let packages = [package("1.36.3-1.1"), package("1.36.9-1.1")].concat();
         std::fs::write(mirror.repository_dir().join("Packages"), &packages).expect("an index is written");
         let sha256 = Command::new("sha256sum")

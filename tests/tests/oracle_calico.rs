@@ -60,6 +60,7 @@ fn set_changes_only_the_intended_values() {
         for line in &changed_values {
             assert!(ALLOWED_CHANGES.iter().any(|allowed| line.contains(allowed)), "{name}: {line}");
         }
+
         let values = ["10.10.0.0/16", "20", "kubernetes-internal-ip", "NodeInternalIP", "VXLAN"];
         let added_values = changed_values.iter().filter(|line| line.starts_with('+'));
         let added_values: BTreeSet<_> = added_values
@@ -94,6 +95,7 @@ fn set_changes_only_the_intended_lines_and_is_idempotent() {
             "nodeAddress",
             "kubernetes:",
         ];
+
         for line in old_lines.symmetric_difference(&new_lines) {
             assert!(
                 expected_fragments.iter().any(|word| line.contains(word)),
@@ -101,8 +103,10 @@ fn set_changes_only_the_intended_lines_and_is_idempotent() {
                 manifest.display()
             );
         }
+
         let line_count = |text: &str| text.lines().count();
         assert!(line_count(&edited_text) - line_count(&original_text) <= 4, "{}", manifest.display());
+
         // A second `set` changes nothing, and `get` reports the new value.
         WorkingCopy::run_set(&copy.edited_path, &copy.original_path);
         assert_eq!(read_file(&copy.original_path), edited_text, "{}", manifest.display());
@@ -154,12 +158,14 @@ impl WorkingCopy {
             command.args(["--encap", "vxlan", "--block-size", "20"]);
             command.args(["--autodetect", "kubernetes-internal-ip"]);
         }
+
         let output = command.arg(from).output().expect("calico-cidr starts");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         std::fs::write(to, output.stdout).expect("the file is written");
         if !has_pyyaml() {
             return Vec::new();
         }
+
         let diff = Command::new("python3")
             .args(["-c", DIFF_SCRIPT])
             .args([from, to])

@@ -64,6 +64,7 @@ fn containerd_reads_the_desired_settings_from_generated_files() {
         "        SystemdCgroup = false".to_owned(),
         "\n# end\n".to_owned(),
     ];
+
     let fragment_count = fragments.len();
     let body = prop::sample::subsequence(fragments.to_vec(), 0..=fragment_count)
         .prop_map(|fragments| fragments.concat());
@@ -73,6 +74,7 @@ fn containerd_reads_the_desired_settings_from_generated_files() {
         "version = 3\n",
         "version = 2\ndisabled_plugins = [\"io.containerd.grpc.v1.cri\"]\n",
     ]);
+
     let mut runner = TestRunner::new(Config { cases: 40, failure_persistence: None, ..Config::default() });
     let outcome = runner.run(&(head, body, any::<bool>()), |(head, body, crlf)| {
         let config_text = format!("{head}{body}");
@@ -98,6 +100,7 @@ fn apply_fails_if_containerd_reads_other_settings() {
         "#!/bin/sh\ncase $1 in --version) echo containerd x {version};; *) echo version = 2;; esac\n"
     );
     std::fs::write(&fake_containerd, script).expect("a script is written");
+
     let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     std::fs::set_permissions(&fake_containerd, executable).expect("the script is made executable");
     let tree = ImageTree::new(b"version = 2\n");
@@ -115,6 +118,7 @@ fn assert_apply_and_undo(text: &[u8], version: &str, name: &str) {
     let tree = ImageTree::new(text);
     let output = tree.run("apply", version, &["--verify"]);
     assert_eq!(output.status.code(), Some(0), "{name}: {}", String::from_utf8_lossy(&output.stderr));
+
     let applied_config = tree.config();
     let config_dump = String::from_utf8(dump_config(&applied_config).stdout).expect("a dump is UTF-8");
     for line in [&format!("sandbox_image = \"{PAUSE_IMAGE}\""), "bin_dir = \"/opt/cni/bin\"", "version = 2"] {
@@ -123,10 +127,12 @@ fn assert_apply_and_undo(text: &[u8], version: &str, name: &str) {
             "{name}: no {line} in {config_dump}"
         );
     }
+
     let options: Vec<_> =
         config_dump.lines().filter(|line| line.trim().starts_with("SystemdCgroup = ")).collect();
     assert!(!options.is_empty() && options.iter().all(|line| line.ends_with("true")), "{name}: {options:?}");
     assert!(!config_dump.contains("disabled_plugins = [\"io.containerd.grpc.v1.cri\""), "{name}");
+
     let second_apply = tree.run("apply", version, &[]);
     assert_eq!((second_apply.status.code(), second_apply.stdout.as_slice()), (Some(0), &b""[..]), "{name}");
     assert_eq!(tree.undo().status.code(), Some(0), "{name}");
@@ -203,6 +209,7 @@ fn containerd_2_reads_the_desired_settings() {
     let version_output = Command::new(&program).arg("--version").output().expect("containerd runs");
     let version_output = String::from_utf8_lossy(&version_output.stdout).into_owned();
     let version = version_output.split_whitespace().nth(2).expect("containerd prints its version").to_owned();
+
     for config_text in CONFIGS_FOR_V2 {
         let tree = ImageTree::new(config_text.as_bytes());
         let output = tree.run("apply", &version, &[]);
@@ -212,12 +219,14 @@ fn containerd_2_reads_the_desired_settings() {
             "{config_text}: {}",
             String::from_utf8_lossy(&output.stderr)
         );
+
         let config_dump = dump_config_with(&program, &tree.config());
         let errors = String::from_utf8_lossy(&config_dump.stderr).into_owned();
         assert!(
             config_dump.status.success() && !errors.contains("Ignoring unknown key"),
             "{config_text}: {errors}"
         );
+
         let config_dump = String::from_utf8(config_dump.stdout).expect("a dump is UTF-8");
         for line in [&format!("sandbox = '{PAUSE_IMAGE}'"), "SystemdCgroup = true", "disabled_plugins = []"] {
             assert!(
@@ -225,6 +234,7 @@ fn containerd_2_reads_the_desired_settings() {
                 "{config_text}: no {line} in {config_dump}"
             );
         }
+
         let bin_dir_lines: Vec<_> = config_dump.lines().filter(|line| line.contains("bin_dir")).collect();
         assert!(
             bin_dir_lines.iter().any(|line| line.contains("/opt/cni/bin")),

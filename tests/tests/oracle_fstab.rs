@@ -66,9 +66,11 @@ fn undo_restores_every_corpus_fstab_byte_for_byte() {
                 name.display()
             );
         }
+
         let files_before = tree.files();
         assert_eq!(tree.node_prep("apply").status.code(), Some(0), "{}", name.display());
         assert_eq!(tree.reported_swap_count(), 0, "{}", name.display());
+
         let count_unmarked = |bytes: &[u8]| {
             bytes.split(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"#node-prep")).count()
         };
@@ -83,6 +85,7 @@ fn undo_restores_every_corpus_fstab_byte_for_byte() {
         assert_eq!(tree.files(), files_before, "{}", name.display());
         checked_count += 1;
     }
+
     assert!(checked_count > 5, "the corpus holds {checked_count} fstabs");
 }
 
@@ -158,6 +161,7 @@ fn list_recursively(directory: &Path) -> Vec<PathBuf> {
             paths.push(path);
         }
     }
+
     paths.sort();
     paths
 }

@@ -127,6 +127,7 @@ fn kubeadm_accepts_every_document() {
             );
             let mut documents = vec![("cp1", init_config)];
             let joining_hosts = if variant == "one control plane" { &["w1"][..] } else { &["cp2", "w1"] };
+
             for host in joining_hosts {
                 let args = [
                     "render",
@@ -140,6 +141,7 @@ fn kubeadm_accepts_every_document() {
                 ];
                 documents.push((host, unredact(&run_tool("kubeadm-join", &args, dir.path()))));
             }
+
             for (host, document) in documents {
                 std::fs::write(dir.path().join("kubeadm.yaml"), &document).expect("the file is written");
                 let output =
@@ -153,6 +155,7 @@ fn kubeadm_accepts_every_document() {
             }
         }
     }
+
     assert_eq!(checked_count, 2 * (3 * PLATFORM_VARIANTS.len() - 1));
 }
 
@@ -170,12 +173,15 @@ fn kubeadm_accepts_extra_documents() {
             "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\nserializeImagePulls: false\n",
         ),
     ];
+
     for (name, text) in extra_documents {
         std::fs::write(dir.path().join(name), text).expect("the file is written");
     }
+
     let args = ["render", "--host", "cp1", "--extra", "proxy", "--extra", "kubelet", "platform.yaml"];
     std::fs::write(dir.path().join("kubeadm.yaml"), run_tool("kubeadm-init", &args, dir.path()))
         .expect("the file is written");
+
     let args = ["init", "--dry-run", "--config", "kubeadm.yaml", "--ignore-preflight-errors=all"];
     let output = run_kubeadm(&kubeadm, &args, dir.path());
     let stdout = String::from_utf8_lossy(&output.stdout);
@@ -193,6 +199,7 @@ fn init_and_both_kinds_of_join_pass_a_dry_run() {
         let dir = create_work_dir(changes);
         let init_config = run_tool("kubeadm-init", &["render", "--host", "cp1", "platform.yaml"], dir.path());
         std::fs::write(dir.path().join("kubeadm.yaml"), init_config).expect("the file is written");
+
         let args = ["--dry-run", "--config", "kubeadm.yaml", "--ignore-preflight-errors=all"];
         let dry_run = |subcommand: &str| {
             let output = run_kubeadm(&kubeadm, &[&[subcommand], &args[..]].concat(), dir.path());
@@ -202,8 +209,10 @@ fn init_and_both_kinds_of_join_pass_a_dry_run() {
         };
         let stdout = dry_run("init");
         assert!(stdout.contains("kubeadm join 10.77.0.100:6443"), "{variant}: {stdout}");
+
         let has_address = stdout.contains("--advertise-address=10.77.0.21");
         assert!(has_address, "{variant}: the API server advertises another address");
+
         // For a join, only the exit status of the dry run can be checked.
         for host in ["w1", "cp2"] {
             let args = ["render", "--host", host, "--credentials", "credentials.json", "platform.yaml"];

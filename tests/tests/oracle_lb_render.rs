@@ -63,6 +63,7 @@ fn the_daemons_reject_an_invalid_configuration() {
     if should_skip() {
         return;
     }
+
     let dir = create_work_dir(&[]);
     let invalid_config =
         render(dir.path(), "lb1", "haproxy").replace("balance leastconn", "balance nonsense");
@@ -70,6 +71,7 @@ fn the_daemons_reject_an_invalid_configuration() {
     if !can_run_keepalived() {
         return;
     }
+
     let invalid_config =
         render(dir.path(), "lb1", "keepalived").replace("advert_int 0.1", "advert_int nonsense");
     assert_ne!(run_config_check(dir.path(), "keepalived", &invalid_config).status.code(), Some(0));
@@ -90,9 +92,11 @@ fn assert_accepted(changes: &[(&str, &str)]) {
     if should_skip() {
         return;
     }
+
     let dir = create_work_dir(changes);
     let document =
         std::fs::read_to_string(dir.path().join("platform.yaml")).expect("the document was written");
+
     for node in ["lb1", "lb2", "lb3"].into_iter().filter(|node| document.contains(&format!("name: {node}"))) {
         for kind in ["haproxy", "keepalived"] {
             if kind == "keepalived" && !can_run_keepalived() {
@@ -124,6 +128,7 @@ fn should_skip() -> bool {
     if !missing_daemons.is_empty() {
         test_support::skip(&format!("missing: {}", missing_daemons.join(", ")));
     }
+
     let probe = "PATH=/usr/sbin:/usr/bin:/sbin:/bin ip link add eth0 type veth peer name eth1";
     !missing_daemons.is_empty()
         || !test_support::has_programs(&["openssl"])
@@ -137,6 +142,7 @@ fn should_skip() -> bool {
 /// Creates a directory with the changed example, a CA and a stub for ha-vipcheck.
 fn create_work_dir(changes: &[(&str, &str)]) -> tempfile::TempDir {
     use std::os::unix::fs::PermissionsExt;
+
     let dir = tempfile::tempdir().expect("a temporary folder");
     let path = |name: &str| dir.path().join(name);
     let document = changes.iter().fold(EXAMPLE_PLATFORM.to_owned(), |text, (from, to)| {
@@ -146,10 +152,12 @@ fn create_work_dir(changes: &[(&str, &str)]) -> tempfile::TempDir {
     let ca_file_setting = format!("  vrid: 51\n  ca_file: {}", path("ca.crt").display());
     std::fs::write(path("platform.yaml"), document.replace("  vrid: 51", &ca_file_setting))
         .expect("a document is written");
+
     std::fs::create_dir_all(path("run/haproxy")).expect("a folder is made");
     std::fs::write(path("ha-vipcheck"), "#!/bin/sh\n").expect("a script is written");
     std::fs::set_permissions(path("ha-vipcheck"), std::fs::Permissions::from_mode(0o755))
         .expect("the script is made executable");
+
     let output = Command::new("openssl")
         .args([
             "req",
@@ -191,6 +199,7 @@ fn run_config_check(dir: &Path, kind: &str, text: &str) -> Output {
         "haproxy" => "exec haproxy -c -f \"$1\"",
         _ => "ip link add eth0 type veth peer name eth1 && exec keepalived -t -f \"$1\"",
     };
+
     Command::new("unshare")
         .args(["--user", "--map-root-user", "--net", "sh", "-c", script, "sh"])
         .arg(file)

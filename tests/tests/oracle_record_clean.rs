@@ -250,11 +250,13 @@ fn row_strategy() -> impl Strategy<Value = String> {
         ("who", &["null", "\"w\""]),
         ("new", &["2", "\"n\"", "{\"deep\": [1.10, null]}"]),
     ];
+
     let id = prop_oneof![
         20 => (1..40_u32).prop_map(|id| id.to_string()),
         1 => prop::sample::select(vec!["\"4\"", "5.0", "6e0", "1.5", "\"x\"", "null", "\"\"", "99999999999999999999"])
             .prop_map(str::to_owned),
     ];
+
     let field = |(name, values): (&'static str, &'static [&'static str])| {
         // Prefer the first values, which are valid, so that most rows reach the later rules.
         let value_strategy = prop_oneof![12 => 0..values.len().min(3), 1 => 0..values.len()];
@@ -262,6 +264,7 @@ fn row_strategy() -> impl Strategy<Value = String> {
         prop_oneof![2 => value_strategy, 1 => Just(None)]
     };
     let field_strategies: Vec<_> = FIELD_VALUES.into_iter().map(field).collect();
+
     (prop::option::weighted(0.95, id), field_strategies).prop_map(|(id, field_strategies)| {
         let id = id.map(|id| format!("\"id\":{id}"));
         format!(
@@ -294,6 +297,7 @@ fn output_and_rejects_match_the_python_reference() {
     if !Command::new("python3").arg("-V").output().is_ok_and(|output| output.status.success()) {
         return test_support::skip("python3 is missing");
     }
+
     let lines = proptest::collection::vec(line_strategy(), 0..300);
     let mut runner = TestRunner::new(Config { cases: 30, failure_persistence: None, ..Config::default() });
     let output_rows = Cell::new(0);
@@ -302,9 +306,11 @@ fn output_and_rejects_match_the_python_reference() {
         let path = |name: &str| dir.path().join(name);
         std::fs::write(path("rows"), lines.join("\n")).expect("the file is written");
         std::fs::write(path("key"), format!("{HMAC_KEY}\n")).expect("the file is written");
+
         let cleaned_rows = run_record_clean(&path("rows"), &path("key"), &path("bad"));
         output_rows.set(output_rows.get() + String::from_utf8_lossy(&cleaned_rows).lines().count());
         std::fs::write(path("out"), &cleaned_rows).expect("the file is written");
+
         let script =
             REFERENCE_SCRIPT.replacen("class Reject", &format!("KEY = '{HMAC_KEY}'\nclass Reject"), 1);
         let comparison = Command::new("python3")
@@ -316,6 +322,7 @@ fn output_and_rejects_match_the_python_reference() {
         Ok(())
     });
     outcome.unwrap_or_else(|error| panic!("{error}"));
+
     // The comparison is meaningful only if enough rows pass all rules.
     assert!(output_rows.get() > 500, "{} rows came out", output_rows.get());
 }
@@ -330,6 +337,7 @@ fn run_record_clean(rows: &Path, key: &Path, rejects: &Path) -> Vec<u8> {
         .stderr(Stdio::piped())
         .spawn()
         .expect("a built command starts");
+
     let rows = std::fs::read(rows).expect("the file exists");
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let writer = std::thread::spawn(move || stdin.write_all(&rows));

@@ -27,6 +27,7 @@ fn run_oracle(program: &str, args: &[&str], pairs: &[(String, String)]) -> Optio
     let writer = std::thread::spawn(move || stdin.write_all(lines.as_bytes()));
     let output = oracle.wait_with_output().expect("the oracle exits");
     writer.join().expect("the writer ends").expect("the oracle reads all input");
+
     Some(
         String::from_utf8(output.stdout)
             .expect("the output is UTF-8")
@@ -55,6 +56,7 @@ fn debian_versions_compare_as_in_dpkg() {
         elif dpkg --compare-versions "$a" eq "$b"; then echo 0
         else echo 1; fi; done"#;
     let pairs = version_pairs(300, "([01]:)?[0-2]", "([.+~a-c-][0-2~+Z]){0,3}(-[0-2](~a|[+]b)?[0-2])?");
+
     match run_oracle("sh", &["-c", script], &pairs)
         .filter(|_| Command::new("dpkg").arg("--version").output().is_ok())
     {

@@ -22,17 +22,21 @@ fn flushes_rows_before_waiting_and_loses_none_on_a_signal() {
         "--reject",
         rejects.to_str().expect("the path is UTF-8"),
     ]);
+
     let mut stdin = child.stdin.take().expect("stdin is piped");
     let mut stdout = BufReader::new(child.stdout.take().expect("stdout is piped"));
     stdin.write_all(b"{\"x\":1}\n{\"id\":1}\n{\"id\":").expect("the input is written");
+
     let mut row = String::new();
     stdout.read_line(&mut row).expect("a row is read");
     assert_eq!(row, "{\"id\":1}\n");
+
     let reject_records = std::fs::read_to_string(&rejects).expect("the file exists");
     assert!(reject_records.contains("\"line\":1") && reject_records.ends_with('\n'), "{reject_records}");
     let kill_status =
         Command::new("sh").args(["-c", &format!("kill {}", child.id())]).status().expect("kill starts");
     assert!(kill_status.success());
+
     let status = child.wait().expect("record-clean exits");
     assert_eq!(status.code(), Some(3));
     let mut stderr = String::new();
@@ -65,10 +69,12 @@ fn rejects_an_oversized_row_and_records_only_its_start() {
     for _ in 0..2 {
         stdin.write_all(long_text.as_bytes()).expect("the input is written");
     }
+
     stdin.write_all(format!("\n{{\"a\":\"{long_text}\"}}\n").as_bytes()).expect("the input is written");
     drop(stdin);
     let output = child.wait_with_output().expect("record-clean exits");
     assert_eq!((output.status.code(), output.stdout.len()), (Some(0), (10 << 20) + 9));
+
     let reject_records = std::fs::read_to_string(&rejects).expect("the file exists");
     assert!(
         reject_records.contains("longer than 16 MiB") && reject_records.contains("\"row_bytes\":20971520")

@@ -44,6 +44,7 @@ pub(crate) fn cases(root: &Path) -> trycmd::TestCases {
         let directory =
             root.join(tool.path.strip_prefix(common::root()).expect("the command is in the checkout"));
         cases.case(directory.join("tests/cmd/*.toml"));
+
         for (name, run, requirement) in REQUIREMENTS.iter().filter(|(name, ..)| *name == tool.name) {
             let reason = match requirement {
                 Requirement::Root if !test_support::is_root() => "needs root".to_owned(),
@@ -56,12 +57,15 @@ pub(crate) fn cases(root: &Path) -> trycmd::TestCases {
             cases.skip(directory.join(format!("tests/cmd/{run}.toml")));
         }
     }
+
     let fixtures = root.join("tests/fixtures");
     cases.env("TZ", "UTC").env("FIXTURES", fixtures.display().to_string());
+
     // A name that does not resolve would go to the proxy of whoever runs the tests.
     for name in ["https_proxy", "http_proxy", "all_proxy"] {
         cases.env(name, "").env(name.to_uppercase(), "");
     }
+
     // Nor may a run find their cluster.
     cases.env("KUBECONFIG", "").env("KUBERNETES_SERVICE_HOST", "");
     cases.env("AWS_ENDPOINT_URL", aws_stub::serve(&root.join(AWS_RESPONSES)));

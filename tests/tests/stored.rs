@@ -13,6 +13,7 @@ fn commands_resume_from_every_stored_sample() {
     if !test_support::has_programs(&["jq", "python3"]) {
         return;
     }
+
     let tools = common::all_tools();
     let mut passed_count = 0;
     for sample in fs::read_dir(&samples).expect("there are samples").flatten() {
@@ -20,17 +21,21 @@ fn commands_resume_from_every_stored_sample() {
         if !sample.path().is_dir() {
             continue;
         }
+
         let script = fs::read_to_string(sample.path().join("goes-on")).expect("a sample has a script");
         // A sample with heavy servers names the end-to-end test that runs it.
         if common::uses_skipped_tool(&script) || script.contains("tests/e2e/") {
             continue;
         }
+
         common::build(
             tools.iter().map(|tool| tool.name.as_str()).filter(|name| common::mentions(&script, name)),
         );
+
         let dir = tempfile::tempdir().expect("a temporary folder");
         copy_tree(&sample.path(), &dir.path().join(&name));
         std::os::unix::fs::symlink(samples.join("kit.sh"), dir.path().join("kit.sh")).expect("a link");
+
         let search_path = env::join_paths(
             [common::bin_dir()].into_iter().chain(env::split_paths(&env::var_os("PATH").unwrap_or_default())),
         );
@@ -40,6 +45,7 @@ fn commands_resume_from_every_stored_sample() {
             .env("PATH", search_path.expect("a path"))
             .output()
             .expect("bash runs");
+
         let stderr = String::from_utf8_lossy(&output.stderr);
         match output.status.code() {
             Some(0) => passed_count += 1,
@@ -47,6 +53,7 @@ fn commands_resume_from_every_stored_sample() {
             _ => panic!("{name}: {stderr}"),
         }
     }
+
     assert!(passed_count > 0, "no sample ran");
 }
 

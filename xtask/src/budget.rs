@@ -18,6 +18,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Vec<String>> {
         let count = third_party_count(own_tree.as_ref().unwrap_or(&default_tree), &tool.name);
         let name = &tool.name;
         let suggested = (count + 3).next_multiple_of(5);
+
         if count > tool.max_packages {
             violations.push(format!(
                 "{name}: compiles {count} third-party packages, over its budget; remove a dependency \
@@ -29,6 +30,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Vec<String>> {
             ));
         }
     }
+
     Ok(violations)
 }
 
@@ -48,6 +50,7 @@ fn cargo_tree(selection: &[&str]) -> Result<String> {
     if !output.status.success() {
         return Err(format!("running cargo tree: {}", String::from_utf8_lossy(&output.stderr)));
     }
+
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
@@ -66,6 +69,7 @@ fn third_party_count(tree: &str, name: &str) -> usize {
         }
         ancestors.push(package);
     }
+
     let mut reached = BTreeSet::new();
     while let Some(package) = pending.pop() {
         if reached.insert(package) {

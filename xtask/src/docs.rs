@@ -43,6 +43,7 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
         .filter_map(|line| line.split_once(' '))
         .filter_map(|(name, rest)| Some((name, rest.split_once(' ')?.1)))
         .collect();
+
     let man_pages: BTreeMap<String, String> = topics.chain(commands).collect();
     let mut paths = man_pages.clone();
     paths.extend(flows.keys().map(|name| (format!("{name}.1"), format!("commands/{name}.md"))));
@@ -55,6 +56,7 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
             render_flow(name, summary, &read(workspace, &format!("scripts/{name}"))?),
         ));
     }
+
     for (page, path) in &man_pages {
         let source = fs::read_to_string(workspace.root.join("man").join(page));
         let source = source.map_err(|error| format!("reading man/{page}: {error}"))?;
@@ -66,6 +68,7 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
                 (false, _) => target.clone(),
             })
         };
+
         let markdown =
             roff::to_markdown(&source, &link).map_err(|message| format!("man/{page}: {message}"))?;
         pages.push((
@@ -73,6 +76,7 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
             format!("{}{markdown}", generated_notice(&format!("man/{page}"))),
         ));
     }
+
     let mut report = generated::sync_files(&workspace.root, &pages, check, |_| true)?;
     let broken_links = links::find_broken(&workspace.root)?;
     report.is_success &= broken_links.is_empty();
@@ -100,6 +104,7 @@ fn render_flow(name: &str, summary: &str, script: &str) -> String {
             write!(markdown, "\n{}\n", paragraph.replace('\n', " ").replace('<', "\\<").replace('*', "\\*"))
         };
     }
+
     markdown
 }
 
@@ -109,6 +114,7 @@ fn render_command_index(workspace: &Workspace, flows: &BTreeMap<&str, &str>, tas
     for (call, job) in EVERYDAY_COMMANDS {
         let _ = writeln!(markdown, "| [{call}]({}.md) | {job} |", call.split(' ').next().unwrap_or_default());
     }
+
     markdown.push_str("\nAll commands follow, by task. The last two columns are record types. [The contract](../contract.md) has what all commands share.\n");
     for line in tasks.lines().filter(|line| !line.starts_with('#')) {
         let name = line.split(':').next().unwrap_or_default();
@@ -132,5 +138,6 @@ fn render_command_index(workspace: &Workspace, flows: &BTreeMap<&str, &str>, tas
                 .map_or(Ok(()), |summary| writeln!(markdown, "| [{name}]({name}.md) | {summary} | | |"))
         };
     }
+
     markdown
 }

@@ -24,6 +24,7 @@ pub(crate) fn sync_files(
             fs::write(&file, content).map_err(|error| format!("writing {path}: {error}"))?;
         }
     }
+
     let directory =
         files.first().and_then(|(path, _)| path.rsplit_once('/')).map_or("", |(directory, _)| directory);
     for entry in fs::read_dir(root.join(directory)).into_iter().flatten().flatten() {
@@ -32,6 +33,7 @@ pub(crate) fn sync_files(
             lines.push(format!("{path}: nothing generates it, remove it"));
         }
     }
+
     let is_success = lines.is_empty() || !check;
     if lines.is_empty() {
         lines.push("up to date".into());

@@ -23,6 +23,7 @@ pub(crate) fn find_broken(root: &Path) -> Result<Vec<String>> {
             }
         }
     }
+
     messages.sort();
     Ok(messages)
 }

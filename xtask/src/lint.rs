@@ -118,6 +118,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
                 report(format!("depends on {area}, so a new field there rebuilds every command"));
             }
         }
+
         if !["ipmi", "kafka", "log-tail", "mongo", "ndjson", "xtask"].contains(&package.name.as_str())
             && any_file_contains(&package.directory.join("src"), "(unsafe_code")
         {
@@ -131,6 +132,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
             check_library(package, workspace, &mut report);
         }
     }
+
     test_targets::check_fuzz(workspace, &mut |message| violations.push(format!("fuzz-check: {message}")));
     let release = format!("\nRELEASE={}\n", env!("CARGO_PKG_VERSION"));
     if !fs::read_to_string(workspace.root.join("scripts/lib/common.sh"))
@@ -138,6 +140,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
     {
         violations.push("scripts/lib/common.sh: RELEASE is not the version in Cargo.toml".to_owned());
     }
+
     let is_success = violations.is_empty();
     if is_success {
         violations.push(format!("{} crates follow the rules", workspace.packages.len()));
@@ -152,6 +155,7 @@ fn check_layers(package: &Package, workspace: &Workspace, report: &mut impl FnMu
     let Some((_, allowed_layers)) = LAYERS.iter().find(|(name, _)| *name == layer) else {
         return report(format!("lib/{layer} is none of the folders of lib/"));
     };
+
     for dependency in &package.dependencies {
         let dependency_layer =
             workspace.packages.iter().find(|p| p.name == *dependency).and_then(Package::layer);
@@ -165,10 +169,12 @@ fn check_layers(package: &Package, workspace: &Workspace, report: &mut impl FnMu
             }
             _ => {}
         }
+
         if dependency == "clap" && layer != "command-line" {
             report("uses clap, which is for commands".into());
         }
     }
+
     check_restricted_dependencies(package, report);
 }
 
@@ -227,12 +233,14 @@ fn check_command(package: &Package, workspace: &Workspace, report: &mut impl FnM
     if package.has_lib {
         report("has a library target; what others need belongs in lib/".into());
     }
+
     if !opens_with_header(&package.directory.join("src/main.rs")) {
         report("src/main.rs has no `//!` header".into());
     }
     if !workspace.root.join("man").join(format!("{}.1", package.name)).exists() {
         report("no man page: `cargo xtask man`".into());
     }
+
     let runs = fs::read_dir(package.directory.join("tests/cmd")).into_iter().flatten().flatten();
     let runs = runs.filter(|run| run.path().extension().is_some_and(|extension| extension == "toml")).count();
     if runs < 3 {

@@ -23,17 +23,21 @@ pub(crate) fn write(workspace: &Workspace, only: Option<&str>, check: bool) -> R
                 tool.name
             )
         })?;
+
         if !output.status.success() {
             return Err(format!("{} --generate man: {}", tool.name, String::from_utf8_lossy(&output.stderr)));
         }
+
         let page = see_also::replace_section(&String::from_utf8_lossy(&output.stdout), tool, workspace);
         pages.push((format!("man/{}.1", tool.name), page));
     }
+
     if pages.is_empty()
         && let Some(name) = only
     {
         return Err(format!("no such command: {name}"));
     }
+
     generated::sync_files(&workspace.root, &pages, check, |path| {
         let name = path.strip_circumfix("man/", ".1");
         only.is_none() && name.is_some_and(|name| !is_skipped(name))

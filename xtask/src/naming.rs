@@ -99,6 +99,7 @@ pub(crate) fn check(tool: &Package, workspace: &Workspace, report: &mut impl FnM
             fs::read(workspace.root.join(format!("schemas/records/{record}.json"))).unwrap_or_default();
         collect_properties(&serde_json::from_slice(&schema).unwrap_or_default(), &mut field_names);
     }
+
     for (kind, rules, names) in
         [("option --", OPTION_RULES, long_options(&page)), ("field ", FIELD_RULES, field_names)]
     {

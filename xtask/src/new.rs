@@ -71,14 +71,17 @@ pub(crate) fn create(workspace: &Workspace, area: &str, tool: &str, kind: &str) 
     if !is_valid_name(area) || !is_valid_name(tool) {
         return Err("names are lower case with hyphens: cargo xtask new cluster net-plan".into());
     }
+
     let Some((_, files)) = TEMPLATES_BY_KIND.iter().find(|(name, _)| *name == kind) else {
         let kinds: Vec<_> = TEMPLATES_BY_KIND.iter().map(|(name, _)| *name).collect();
         return Err(format!("no such kind: {kind}; there are: {}", kinds.join(", ")));
     };
+
     let crate_dir = format!("tools/{area}/{tool}");
     if workspace.root.join(&crate_dir).exists() {
         return Err(format!("{crate_dir} exists"));
     }
+
     let mut lines = Vec::new();
     for (name, template) in *files {
         let path = match *name {
@@ -89,6 +92,7 @@ pub(crate) fn create(workspace: &Workspace, area: &str, tool: &str, kind: &str) 
         write_file(&workspace.root.join(&path), &template.replace("{{tool}}", tool))?;
         lines.push(path);
     }
+
     lines.push("next: just man; then just try {tool}".replace("{tool}", tool));
     Ok(Report { lines, is_success: true })
 }

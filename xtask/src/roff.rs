@@ -53,6 +53,7 @@ pub(crate) fn to_markdown(source: &str, link: Linker) -> Result<String> {
         if matches!(request, ".SH" | ".SS" | ".PP" | ".br" | ".IP" | ".TP" | ".nf") {
             converter.end_paragraph()?;
         }
+
         match request {
             ".TH" | ".\\\"" | ".RS" | ".RE" | ".PP" | ".br" => {}
             ".SH" if argument == "NAME" => {
@@ -81,6 +82,7 @@ pub(crate) fn to_markdown(source: &str, link: Linker) -> Result<String> {
             }
         }
     }
+
     converter.end_paragraph()?;
     Ok(converter.markdown)
 }
@@ -113,6 +115,7 @@ fn heading(text: &str) -> String {
         let name = PROPER_NAMES.split(' ').find(|name| name.eq_ignore_ascii_case(word));
         name.map_or_else(|| word.to_lowercase(), str::to_owned)
     };
+
     capitalize(
         &text
             .split_inclusive([' ', ','])
@@ -134,6 +137,7 @@ fn expand_font_macro(line: &str) -> Result<String> {
     if !line.starts_with('.') {
         return Ok(line.to_owned());
     }
+
     match line.split_once(' ') {
         Some((".B" | ".I", text)) => Ok(format!("\\fB{}\\fR", split_macro_arguments(text).join(" "))),
         Some((".BR", text)) => {
@@ -175,6 +179,7 @@ fn parse_spans(source: &str) -> Result<Vec<Span>> {
             unparsed_text = &escape[name.len()..];
         }
     }
+
     current_span.text.push_str(unparsed_text);
     spans.push(current_span);
     Ok(merge_spans(spans))
@@ -195,6 +200,7 @@ fn merge_spans(spans: Vec<Span>) -> Vec<Span> {
             _ => merged_spans.push(span),
         }
     }
+
     merged_spans
 }
 
@@ -215,6 +221,7 @@ fn inline_markdown(source: &str, link: Linker) -> Result<String> {
             }
             continue;
         }
+
         let section =
             spans.peek().and_then(|next| next.text.strip_prefix('(')?.split_once(')')).map(|parts| parts.0);
         let _ = match section.and_then(|section| link(&text, section)) {
@@ -223,6 +230,7 @@ fn inline_markdown(source: &str, link: Linker) -> Result<String> {
             None => write!(markdown, "`{text}`"),
         };
     }
+
     Ok(markdown)
 }
 

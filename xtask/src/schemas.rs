@@ -41,6 +41,7 @@ fn generate_schemas(workspace: &Workspace) -> Result<Schemas> {
     {
         cargo.env_remove(name);
     }
+
     let output = cargo
         .current_dir(&workspace.root)
         .args(["run", "--quiet", "--features", "xtask/schema", "--example", "schemas"])

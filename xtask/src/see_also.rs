@@ -21,16 +21,19 @@ pub(crate) fn replace_section(page: &str, tool: &Package, workspace: &Workspace)
     let commands: BTreeSet<_> =
         workspace.tools().filter(is_related).map(|candidate| candidate.name.as_str()).collect();
     let mut pages: Vec<_> = commands.into_iter().map(|name| (name.to_owned(), 1)).collect();
+
     for document in ["pipeline", "platform"] {
         if tool.reads.iter().any(|record| record == document) {
             pages.push((format!("bareplane-{document}"), 5));
         }
     }
+
     pages.push(("bareplane".to_owned(), 7));
     let recipes = fs::read_to_string(workspace.root.join("man/bareplane-recipes.7")).unwrap_or_default();
     if roff_tokens(&recipes).contains(&tool.name) {
         pages.push(("bareplane-recipes".to_owned(), 7));
     }
+
     let references: Vec<_> =
         pages.iter().map(|(name, section)| format!(".BR {} ({section})", name.replace('-', "\\-"))).collect();
     format!("{body}{SEE_ALSO_HEADING}{}\n", references.join(",\n"))

@@ -31,6 +31,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
         let budget = size_budget(tool);
         let verdict = if size_bytes > budget { "over" } else { "ok" };
         report.is_success &= size_bytes <= budget;
+
         report.lines.push(format!(
             "{:16} {:6} kB of {:6} kB  {verdict}",
             tool.name,
@@ -38,5 +39,6 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
             budget / 1000
         ));
     }
+
     Ok(report)
 }

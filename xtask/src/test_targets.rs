@@ -15,11 +15,13 @@ pub(crate) fn check(package: &Package, report: &mut impl FnMut(String)) {
             "{test_program_count} test programs; set `autotests = false` and list the files in tests/mod.rs"
         ));
     }
+
     let Some(main_target) =
         package.targets.iter().find(|target| target.kind == "lib" || target.kind == "bin")
     else {
         return;
     };
+
     let mut sources = rust_files(&package.directory.join("src"));
     sources.push(main_target.source.clone());
     let sources: Vec<_> = sources.iter().map(|path| read_or_empty(path)).collect();
@@ -32,6 +34,7 @@ pub(crate) fn check(package: &Package, report: &mut impl FnMut(String)) {
     } else {
         test_target.map(|target| target.source.clone())
     };
+
     let modules = test_root.as_deref().map_or_default(read_or_empty);
     for file in rust_files(&tests_dir).iter().filter(|file| file.parent() == Some(&tests_dir)) {
         let name = file_stem(file);
@@ -53,6 +56,7 @@ pub(crate) fn check(package: &Package, report: &mut impl FnMut(String)) {
         }
         _ => {}
     }
+
     if main_target.kind == "lib" {
         match (sources.iter().any(|text| has_doc_tests(text)), main_target.runs_doc_tests) {
             (true, false) => report("has doc tests that never run; remove `doctest = false`".into()),
@@ -75,6 +79,7 @@ pub(crate) fn check_fuzz(workspace: &Workspace, report: &mut impl FnMut(String))
             report(format!("the fuzz target {name} has no [[bin]] in tests/fuzz/Cargo.toml"));
         }
     }
+
     let section = manifest.lines().skip_while(|line| *line != "[dependencies]").skip(1);
     let entries = section.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(" = "));
     let fuzz_dependencies: BTreeSet<_> =

@@ -49,10 +49,12 @@ impl Workspace {
             format!("reading cargo metadata: {error}: {}", String::from_utf8_lossy(&output.stderr))
         })?;
         let mut packages: Vec<_> = json_array(&metadata["packages"]).iter().map(Package::from).collect();
+
         let default_members = json_array(&metadata["workspace_default_members"]);
         for (package, entry) in packages.iter_mut().zip(json_array(&metadata["packages"])) {
             package.is_default = default_members.contains(&entry["id"]);
         }
+
         packages.sort_by(|a, b| a.directory.cmp(&b.directory));
         Ok(Self {
             root: json_path(&metadata["workspace_root"]),
@@ -108,6 +110,7 @@ impl From<&Value> for Package {
         let kinds = targets.iter().flat_map(|target| json_array(&target["kind"]));
         let mut directory = json_path(&package["manifest_path"]);
         directory.pop();
+
         Self {
             name: json_string(&package["name"]),
             description: json_string(&package["description"]),

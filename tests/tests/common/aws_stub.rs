@@ -44,6 +44,7 @@ fn handle_request(stream: TcpStream, recordings: &[Value]) -> std::io::Result<()
             _ => {}
         }
     }
+
     let mut body = vec![0; content_length];
     reader.read_exact(&mut body)?;
     let request_body: Value = serde_json::from_slice(&body).unwrap_or_default();

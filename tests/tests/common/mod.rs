@@ -36,6 +36,7 @@ pub(crate) fn tools() -> Vec<Tool> {
             .as_ref()
             .is_none_or(|selected_names| selected_names.split_whitespace().any(|listed| listed == name))
     };
+
     let mut tools = all_tools();
     tools.retain(|tool| is_selected(&tool.name));
     assert!(!tools.is_empty(), "no tools found");
@@ -76,6 +77,7 @@ pub(crate) fn all_tools() -> Vec<Tool> {
         .filter(|tool| tool.path().join("Cargo.toml").exists())
         .map(|tool| Tool { name: tool.file_name().to_string_lossy().into_owned(), path: tool.path() })
         .collect();
+
     let skipped_names = skipped_tools();
     tools.retain(|tool| !skipped_names.contains(&tool.name));
     tools.sort_by(|a, b| a.name.cmp(&b.name));
@@ -85,9 +87,11 @@ pub(crate) fn all_tools() -> Vec<Tool> {
 /// Builds these commands so that no test runs a stale one, unless `BAREPLANE_BIN` provides them.
 pub(crate) fn build<'a>(names: impl Iterator<Item = &'a str>) {
     static BUILT_COMMANDS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
     if prebuilt_dir().is_some() {
         return;
     }
+
     let mut built_commands = BUILT_COMMANDS.lock().expect("no build panicked");
     let unbuilt_commands: Vec<_> = names.filter(|name| !built_commands.contains(*name)).collect();
     let (separate_commands, default_commands): (Vec<&str>, Vec<&str>) =
@@ -96,6 +100,7 @@ pub(crate) fn build<'a>(names: impl Iterator<Item = &'a str>) {
         // `--bin` keeps the default members selected, and so their features; `--package` would not.
         cargo_build(default_commands.into_iter().flat_map(|name| ["--bin", name]));
     }
+
     for name in separate_commands {
         cargo_build(["--package", name]);
     }
@@ -111,6 +116,7 @@ fn cargo_build<'a>(selection: impl IntoIterator<Item = &'a str>) {
     {
         cargo.env_remove(name);
     }
+
     // The compiler keeps the real clock (tests/runner/shifted).
     cargo.env_remove("LD_PRELOAD");
     cargo.current_dir(root()).args(["build", "--quiet"]);

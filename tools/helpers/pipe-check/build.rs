@@ -11,6 +11,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Adding a command changes both.
     println!("cargo::rerun-if-changed={}", root.join("man").display());
     println!("cargo::rerun-if-changed={}", root.join("Cargo.lock").display());
+
     let mut commands = String::new();
     for area in subdirectories(&root.join("tools"))? {
         for tool in subdirectories(&area)? {
@@ -22,6 +23,7 @@ fn main() -> Result<(), Box<dyn Error>> {
                 manifest_list(&manifest, "reads"),
                 manifest_list(&manifest, "writes")
             )?;
+
             // A new command has no man page yet.
             let page = fs::read_to_string(root.join(format!("man/{name}.1"))).unwrap_or_default();
             write_options(&page, &name, &mut commands)?;
@@ -32,6 +34,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             }
         }
     }
+
     println!("cargo::rerun-if-changed={}", root.join("scripts/flows").display());
     for line in fs::read_to_string(root.join("scripts/flows"))?.lines().filter(|line| !line.starts_with('#'))
     {
@@ -40,6 +43,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         println!("cargo::rerun-if-changed={}", path.display());
         write_flow(&fs::read_to_string(path)?, name, &mut commands)?;
     }
+
     fs::write(PathBuf::from(env::var("OUT_DIR")?).join("commands"), commands)?;
     Ok(())
 }
@@ -85,6 +89,7 @@ fn write_options(page: &str, tool: &str, commands: &mut String) -> std::fmt::Res
             }
         }
     }
+
     Ok(())
 }
 
@@ -105,6 +110,7 @@ fn write_usages(page: &str, tool: &str, commands: &mut String) -> std::fmt::Resu
         let required: Vec<_> = required.filter(|option| option.starts_with("--")).collect();
         writeln!(commands, "usage\t{}\t{}", subcommand.trim(), required.join(","))?;
     }
+
     Ok(())
 }
 
@@ -122,5 +128,6 @@ fn write_flow(script: &str, name: &str, commands: &mut String) -> std::fmt::Resu
             rest.strip_prefix(' ').is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_uppercase()));
         writeln!(commands, "option\t\t{option}\t{}", if takes_value { "value" } else { "" })?;
     }
+
     Ok(())
 }

@@ -24,10 +24,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../../..");
     let suffix = commit(&root).map_or_default(|commit| format!(" (commit {commit})"));
     println!("cargo::rustc-env=VERSION_WITH_COMMIT={}{suffix}", env::var("CARGO_PKG_VERSION")?);
+
     let read = |path: PathBuf| {
         println!("cargo::rerun-if-changed={}", path.display());
         fs::read_to_string(path)
     };
+
     // A new command changes the lock file.
     println!("cargo::rerun-if-changed={}", root.join("Cargo.lock").display());
     let mut entries = Vec::new();
@@ -45,11 +47,13 @@ fn main() -> Result<(), Box<dyn Error>> {
             ));
         }
     }
+
     for line in read(root.join("scripts/flows"))?.lines().filter(|line| !line.starts_with('#')) {
         let mut words = line.splitn(3, ' ');
         let [name, area, summary] = [(); 3].map(|()| words.next().unwrap_or_default());
         entries.push(format!("{name}\tflow\t{area}\t{summary}"));
     }
+
     entries.sort();
     let mut catalog = String::new();
     for entry in &entries {

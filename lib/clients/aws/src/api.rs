@@ -88,6 +88,7 @@ impl Api {
     pub(crate) fn default_endpoint(&self, region: &str, variant: EndpointVariant) -> String {
         let partition = Partition::from_region(region);
         let name = self.signing_name;
+
         // In GovCloud, the regular endpoints of most services are the FIPS ones.
         let is_always_fips = partition.name == "aws-us-gov"
             && !variant.is_dual_stack

@@ -60,6 +60,7 @@ impl SharedConfig {
             };
             sections.entry(name.to_owned()).or_default().extend(settings);
         }
+
         let shared_file = || config.shared_file("AWS_SHARED_CREDENTIALS_FILE", "credentials");
         for (name, settings) in read_sections(credentials_file.map(Path::to_owned).or_else(shared_file))? {
             config.profiles.entry(name.clone()).or_default().extend(settings.clone());
@@ -220,6 +221,7 @@ pub(crate) mod tests {
         };
         assert_eq!(region(&[("AWS_PROFILE", ""), ("AWS_REGION", "")]), "d");
         assert_eq!(region(&[("AWS_DEFAULT_PROFILE", "night shift")]), "n");
+
         assert_eq!(region(&[("AWS_DEFAULT_PROFILE", "night shift"), ("AWS_PROFILE", "keys")]), "k");
         assert_eq!(region(&[("AWS_DEFAULT_REGION", "old"), ("AWS_PROFILE", "keys")]), "old");
         assert_eq!(region(&[("AWS_DEFAULT_REGION", "old"), ("AWS_REGION", "new")]), "new");
@@ -236,6 +238,7 @@ pub(crate) mod tests {
         let global = ("AWS_ENDPOINT_URL", "global");
         let own = ("AWS_ENDPOINT_URL_REDSHIFT_DATA", "own");
         assert_eq!(endpoint(S3, &[own]).unwrap(), "profile");
+
         assert_eq!(endpoint(REDSHIFT_DATA, &[]).unwrap(), "section");
         assert_eq!(endpoint(REDSHIFT_DATA, &[global]).unwrap(), "global");
         assert_eq!(endpoint(REDSHIFT_DATA, &[global, own]).unwrap(), "own");

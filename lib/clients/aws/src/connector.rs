@@ -57,6 +57,7 @@ impl Connector {
             }
             Err(error) => (Err(ConnectorError::other(error.clone().into(), None)), Some(error)),
         };
+
         let origin = request.uri().split('/').take(3).collect::<Vec<_>>().join("/");
         *self.last_failure.lock().unwrap_or_else(PoisonError::into_inner) =
             failure.map(|failure| (origin, failure));
@@ -70,6 +71,7 @@ impl Connector {
         for (name, value) in request.headers() {
             outgoing = outgoing.header(name, value);
         }
+
         let incoming = self.client.send(&outgoing, Instant::now() + self.timeout)?;
         let status =
             StatusCode::try_from(incoming.status()).map_err(|_| ApiError::network("invalid status"))?;
@@ -81,6 +83,7 @@ impl Connector {
         for (name, value) in headers.into_iter().flatten() {
             let _ = response.headers_mut().try_insert(name, value);
         }
+
         Ok((response, failure))
     }
 }

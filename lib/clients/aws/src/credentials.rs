@@ -144,6 +144,7 @@ impl CredentialsProvider {
         if !is_rejected && state.renew_at.is_none_or(|renew_at| now() < renew_at) {
             return Ok(state.credentials.clone());
         }
+
         let failure = match &state.failure {
             Some((failed_at, failure)) if now() < *failed_at + FAILURE_TTL => failure.clone(),
             _ => match (self.load)() {
@@ -158,9 +159,11 @@ impl CredentialsProvider {
                 }
             },
         };
+
         if is_rejected || state.credentials.expiry().is_some_and(|expiry| expiry <= now()) {
             return Err(failure);
         }
+
         state.renew_at = renewal_time(&state.credentials, now());
         Ok(state.credentials.clone())
     }
@@ -249,6 +252,7 @@ mod tests {
         let process =
             r#"credential_process = echo '{"Version": 1, "AccessKeyId": "process", "SecretAccessKey": "s"}'"#;
         let keys = |id: &str| format!("aws_access_key_id: {id}\naws_secret_access_key: s");
+
         for (settings, credentials, expected) in [
             (format!("{process}\n{}", keys("config")), String::new(), "process"),
             (process.to_owned(), keys("shared"), "shared"),

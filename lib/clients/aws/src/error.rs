@@ -136,6 +136,7 @@ impl ErrorHeaders {
         if let (Some(error_type), Value::Object(fields)) = (self.error_type, &mut body) {
             fields.entry("__type").or_insert_with(|| error_type.split(':').next().unwrap_or_default().into());
         }
+
         let mut error = ApiError::from_response(self.status, body, self.retry_after);
         if error.code.is_empty()
             && let Some(proxy) = self.proxy
@@ -193,6 +194,7 @@ impl ApiError {
             Err(behind) => (behind.duration(), "behind"),
         });
         let skew = skew.filter(|(offset, _)| *offset >= CLOCK_SKEW_THRESHOLD);
+
         // EC2 reports an expired session with the code of an expired signature.
         if self.code == "RequestExpired" && has_session && skew.is_none() {
             return Self { class: ErrorClass::Expired, ..self };
@@ -200,6 +202,7 @@ impl ApiError {
         if !(reports_skew || self.class == ErrorClass::Auth && skew.is_some()) {
             return self;
         }
+
         let message = match skew {
             Some((offset, direction)) => {
                 format!("this machine's clock is {} minutes {direction} the service's", offset.as_secs() / 60)
@@ -304,6 +307,7 @@ mod tests {
             classify(400, "ThrottlingException"),
             (Some("throttled"), "ThrottlingException: a b".into())
         );
+
         assert_eq!(classify(400, "AccessDeniedException"), (None, "auth: AccessDeniedException: a b".into()));
         assert_eq!(classify(500, "X"), (Some("network"), "answered 500: X: a b".into()));
         assert_eq!(classify(400, "ValidationException").0, None);
@@ -319,9 +323,11 @@ mod tests {
         let skewed = classify("InvalidSignatureException", "Signature expired: 2 is now earlier than 1", 780);
         assert_eq!(skewed.to_string(), "this machine's clock is 13 minutes ahead of the service's");
         assert_eq!((skewed.kind(), skewed.retry_reason()), (FaultKind::Unavailable, None));
+
         assert_eq!(classify("InvalidSignatureException", "does not match", 2).class, ErrorClass::Auth);
         assert_eq!(classify("ValidationException", "no", 780).class, ErrorClass::Rejected);
         assert_eq!(classify("RequestExpired", "Request has expired.", 1200).class, ErrorClass::ClockSkew);
+
         let expired = classify("RequestExpired", "Request has expired.", 2);
         assert_eq!((expired.kind(), expired.hint()), (FaultKind::Invalid, Some(EXPIRED_HINT.to_owned())));
         assert!(expired.rejects_credentials());

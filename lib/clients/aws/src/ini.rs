@@ -18,6 +18,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<(String, Settings)>, String> {
         if content.is_empty() || content.starts_with(['#', ';']) {
             continue;
         }
+
         let line_error = |message: &str| format!("line {line_number}: {message}");
         let parent = open_setting.as_ref().filter(|(_, parent_indent)| indent > *parent_indent);
         if let (Some((parent, _)), Some((_, settings))) = (parent, sections.last_mut()) {
@@ -40,6 +41,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<(String, Settings)>, String> {
             open_setting = Some((name, indent));
         }
     }
+
     for (_, settings) in &mut sections {
         settings.retain(|_, value| !value.is_empty());
     }

@@ -82,6 +82,7 @@ impl<'a> Loader<'a> {
                 self.block_on(self.profile_credentials(chain, region, self.instance_provider()?))
             }
         };
+
         let name = self.config.profile_name();
         let mut failure = match result {
             Ok(Ok(credentials)) => return Ok(credentials),
@@ -91,6 +92,7 @@ impl<'a> Loader<'a> {
         if uses_sso && failure.kind == FaultKind::Invalid && failure.hint.is_none() {
             failure = failure.hint(format!("log in: aws sso login --profile {name}"));
         }
+
         let subject = if source == Source::Profile { format!("{source} {name}") } else { source.to_string() };
         Err(FailureReason { message: format!("{subject}: {}", failure.message), ..failure })
     }
@@ -111,6 +113,7 @@ impl<'a> Loader<'a> {
             .with_use_fips(Some(variant.is_fips))
             .with_use_dual_stack(Some(variant.is_dual_stack))
             .with_http_client(self.remote.clone());
+
         let provider = ProfileFileCredentialsProvider::builder()
             .configure(&provider_config)
             .profile_files(files.clone())
@@ -119,6 +122,7 @@ impl<'a> Loader<'a> {
             .with_custom_provider("EcsContainer", self.container_provider())
             .build();
         let Some(role) = last_role else { return provider.provide_credentials().await };
+
         let sdk_config = aws_config::defaults(BehaviorVersion::latest())
             .no_credentials()
             .region(region)
@@ -158,12 +162,14 @@ impl<'a> Loader<'a> {
         let timeout = setting("metadata_service_timeout").and_then(|seconds| seconds.parse::<u16>().ok());
         let timeout = timeout.map_or(METADATA_TIMEOUT, |seconds| Duration::from_secs(seconds.into()));
         let mut builder = imds::Client::builder().configure(&self.direct_config(timeout));
+
         let attempts = setting("metadata_service_num_attempts").and_then(|attempts| attempts.parse().ok());
         if let Some(attempts) = attempts.filter(|attempts| *attempts > 1) {
             let classifier = imds::client::ImdsResponseRetryClassifier::default();
             let classifier = SharedRetryClassifier::new(classifier.with_retry_connect_timeouts(true));
             builder = builder.max_attempts(attempts).retry_classifier(classifier);
         }
+
         let builder = builder.endpoint(setting("ec2_metadata_service_endpoint").unwrap_or(default_endpoint));
         let builder = builder.map_err(|error| {
             FailureReason::invalid("invalid", format!("AWS_EC2_METADATA_SERVICE_ENDPOINT: {error}"))
@@ -184,6 +190,7 @@ impl<'a> Loader<'a> {
                 ..reason
             };
         }
+
         let causes = std::iter::successors(Some::<&dyn Error>(error), |&error| error.source());
         let messages = causes.filter(|cause| !cause.is::<CredentialsError>()).map(ToString::to_string);
         let message =
@@ -208,6 +215,7 @@ impl<'a> Loader<'a> {
                     deadline = deadline.min(Instant::now() + SHUTDOWN_TIMEOUT);
                 }
             }
+
             Err(FailureReason::unavailable(
                 "timeout",
                 process::requested_reason().unwrap_or("no answer in time"),
@@ -236,6 +244,7 @@ fn take_role_with_duration(
     if !has_source {
         return Ok(None);
     }
+
     let Some(seconds) = settings.get("duration_seconds") else { return Ok(None) };
     let seconds: u16 = seconds
         .parse()
@@ -245,9 +254,11 @@ fn take_role_with_duration(
     if let Some(name) = settings.remove("role_session_name") {
         role = role.session_name(name);
     }
+
     if let Some(id) = settings.remove("external_id") {
         role = role.external_id(id);
     }
+
     if let Some(source_name) = settings.remove("source_profile") {
         // The keys of a source profile take precedence over its role.
         if let Some(source) = chain.profiles.get_mut(&source_name)

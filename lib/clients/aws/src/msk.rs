@@ -25,6 +25,7 @@ pub fn msk_token(
     for (name, value) in sign::presign(&url, "kafka-cluster", credentials, region, now, TOKEN_LIFETIME)? {
         url.push_str(&format!("&{name}={}", percent_encode(&value, "")));
     }
+
     // As in Amazon's signers, this parameter is not signed.
     url.push_str("&User-Agent=bareplane");
     let expires_at = now + TOKEN_LIFETIME;

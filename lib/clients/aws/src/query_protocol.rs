@@ -83,6 +83,7 @@ mod tests {
             parts.join("&")
         };
         assert_eq!(sort_parameters(encode_request("D", "1", "", &body)), ec2);
+
         assert_eq!(
             encode_request("D", "1", ".member", &json!({"Names": ["a"]})),
             "Action=D&Version=1&Names.member.1=a"

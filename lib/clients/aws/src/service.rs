@@ -56,10 +56,12 @@ impl Options {
             }
             return Ok(api.default_endpoint(&self.region, self.variant));
         };
+
         let is_server =
             |url: &Url| ["http", "https"].contains(&url.scheme()) && !endpoint.contains(['@', '?', '#']);
         let url =
             Url::parse(endpoint).ok().filter(is_server).ok_or("a server must be https://HOST[:PORT]")?;
+
         // The signature covers the host as it is sent: in lower case, and without a default port.
         Ok(url.as_str().trim_end_matches('/').to_owned())
     }
@@ -137,6 +139,7 @@ impl Service {
             headers: &headers,
             body: call.body.clone().into(),
         };
+
         let request = request.sign(credentials, &self.options.region)?;
         let response = self.client.send(&request, Instant::now() + self.options.request_timeout)?;
         let status = response.status();
@@ -145,6 +148,7 @@ impl Service {
         if !(200..300).contains(&status) {
             return Err(error_headers.into_error(&response_bytes, credentials.session_token().is_some()));
         }
+
         let body = match self.api.protocol {
             Protocol::Query { .. } => {
                 query_protocol::decode_response(&String::from_utf8_lossy(&response_bytes))
@@ -173,6 +177,7 @@ impl<'a> EncodedRequest<'a> {
             let headers = vec![("content-type", content_type.to_owned())];
             Self { method: "POST", path: "/".to_owned(), query: String::new(), headers, body }
         };
+
         match protocol {
             Protocol::Json { target_prefix, content_type } => {
                 let mut call = post_request(content_type, body.to_string());

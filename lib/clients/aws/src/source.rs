@@ -67,6 +67,7 @@ impl Source {
         if has_variable("AWS_ACCESS_KEY_ID") {
             return Ok(Self::Environment);
         }
+
         config.require_profile()?;
         let has_setting = |name: &&str| config.profile_setting(name).is_some();
         Ok(if has_variable("AWS_WEB_IDENTITY_TOKEN_FILE") && !has_setting(&"role_arn") {
@@ -135,6 +136,7 @@ impl ProfileChain {
                     }
                 }
             };
+
             adapt_profile(config, &name, &mut settings)?;
             next_name = if settings.contains_key("role_arn") {
                 settings.get("source_profile").cloned()
@@ -142,6 +144,7 @@ impl ProfileChain {
                 None
             };
             settings.entry("source_profile".to_owned()).and_modify(|name| *name = encode_name(name));
+
             if let Some((session, settings)) =
                 settings.get("sso_session").and_then(|session| config.sso_sessions.get_key_value(session))
             {
@@ -149,6 +152,7 @@ impl ProfileChain {
             }
             chain.profiles.insert(encode_name(&name), settings);
         }
+
         chain.add_endpoints(config)?;
         Ok(chain)
     }
@@ -164,6 +168,7 @@ impl ProfileChain {
                 self.other_sections += &format!("{library_id} =\n  endpoint_url = {url}\n");
             }
         }
+
         for settings in self.profiles.values_mut() {
             settings.remove("endpoint_url");
             settings.insert("services".to_owned(), "login".to_owned());
@@ -210,10 +215,12 @@ fn adapt_profile(config: &SharedConfig, name: &str, settings: &mut Settings) -> 
             format!("the profile {name}: the line after {setting} is indented, and so continues it");
         return Err(invalid(message).hint("indent all settings of a profile equally"));
     }
+
     settings.retain(|setting, _| !setting.contains('.'));
     if config.credentials.get(name).is_some_and(|settings| settings.contains_key("aws_access_key_id")) {
         settings.retain(|setting, _| !["credential_process", "login_session"].contains(&&**setting));
     }
+
     let has_role = settings.contains_key("role_arn");
     for setting in ["mfa_serial", "login_session"] {
         if settings.contains_key(setting) && (has_role || setting == "login_session") {
@@ -222,6 +229,7 @@ fn adapt_profile(config: &SharedConfig, name: &str, settings: &mut Settings) -> 
             return Err(invalid(message).hint(hint));
         }
     }
+
     if !settings.contains_key("sso_account_id") && !settings.contains_key("sso_role_name") {
         settings.retain(|setting, _| !setting.starts_with("sso_"));
     } else if settings.contains_key("sso_session") {
@@ -231,6 +239,7 @@ fn adapt_profile(config: &SharedConfig, name: &str, settings: &mut Settings) -> 
     if let Some(token) = settings.remove("aws_security_token") {
         settings.entry("aws_session_token".to_owned()).or_insert(token);
     }
+
     if let Some(command) = settings.get_mut("credential_process") {
         // The process would inherit standard input, and could consume the command's rows.
         command.insert_str(0, "exec </dev/null && ");
@@ -241,6 +250,7 @@ fn adapt_profile(config: &SharedConfig, name: &str, settings: &mut Settings) -> 
     if has_role {
         settings.entry("role_session_name".to_owned()).or_insert_with(|| SESSION_NAME.to_owned());
     }
+
     Ok(())
 }
 
@@ -255,6 +265,7 @@ mod tests {
         let keys = ("AWS_ACCESS_KEY_ID", "k");
         let pod = ("AWS_WEB_IDENTITY_TOKEN_FILE", "t");
         let container = ("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1:1");
+
         for (variables, profile, expected) in [
             (&[keys, pod, container][..], "role_arn = r", Source::Environment),
             (&[pod, container], "role_arn = r", Source::Profile),

@@ -16,11 +16,13 @@ pub fn resolve(address: &Address, deadline: Instant) -> io::Result<Vec<SocketAdd
     if let Ok(ip) = address.host.parse() {
         return Ok(vec![SocketAddr::new(ip, address.port)]);
     }
+
     let (sender, receiver) = mpsc::channel();
     let address = address.clone();
     thread::Builder::new().spawn(move || {
         let _ = sender.send(address.to_socket_addrs().map(Vec::from_iter));
     })?;
+
     let time_left = deadline.saturating_duration_since(Instant::now());
     receiver.recv_timeout(time_left).unwrap_or_else(|_| {
         Err(io::Error::new(ErrorKind::TimedOut, "the name service did not answer in time"))

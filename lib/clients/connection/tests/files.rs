@@ -22,6 +22,7 @@ fn reads_a_ca_file_however_it_was_saved() {
     ) else {
         return;
     };
+
     let names = "crlf bom utf16 indented one-line joined escaped secret with-keys annotated der p7b p7b-der \
                  p7b-microsoft distrusted der-then-pem";
     for name in names.split(' ') {
@@ -39,6 +40,7 @@ fn names_what_a_file_holds_instead() {
     ) else {
         return;
     };
+
     let files =
         [("a.key", "only a key"), ("a.csr", "signing request"), ("cut", "truncated"), ("p12", "PKCS #12")];
     for (name, words) in files.into_iter().chain([("page", "no certificate"), ("empty", "no certificate")]) {
@@ -51,6 +53,7 @@ fn names_what_a_file_holds_instead() {
         let error = Identity::from_files(&pki.path("a"), &pki.path(key)).unwrap_err();
         assert!(error.to_string().contains(words) && error.hint().is_some(), "{error}");
     }
+
     let error = Identity::from_files(&pki.path("a"), &pki.path("ca.key")).unwrap_err();
     assert!(error.to_string().contains("does not belong"), "{error}");
 }
@@ -66,6 +69,7 @@ fn reads_an_identity_in_any_order_and_key_format() {
     ) else {
         return;
     };
+
     for client in ["one", "sec1", "der", "rsa", "edwards"] {
         assert_eq!(pki.accept("ca", Some(client)), Ok(()), "{client}");
     }

@@ -56,6 +56,7 @@ fn a_ca_vouches_only_for_its_own_valid_certificates() {
     )) else {
         return;
     };
+
     let trust = Trust::Ca(pki.read("ca"));
     pki.connect(&trust, "good", "es.lan").unwrap();
     pki.connect(&trust, "good", "10.0.0.5").unwrap();
@@ -69,6 +70,7 @@ fn a_ca_vouches_only_for_its_own_valid_certificates() {
     ] {
         assert_refused(pki.connect(&trust, server, host), problem, words);
     }
+
     for (trust, words) in [
         (Trust::System, "signed by \"Site\""),
         (Trust::Ca(pki.read("other")), "signed by \"Site\", which is not in the CA file"),
@@ -77,15 +79,18 @@ fn a_ca_vouches_only_for_its_own_valid_certificates() {
     ] {
         assert_refused(pki.connect(&trust, "good", "es.lan"), Problem::UnknownIssuer, words);
     }
+
     pki.connect(&Trust::SystemAndCa(pki.read("ca")), "good", "es.lan").unwrap();
     assert_refused(
         pki.connect(&Trust::SystemAndCa(pki.read("other")), "good", "es.lan"),
         Problem::UnknownIssuer,
         "Site",
     );
+
     let any_host = Trust::CaWithoutHostName(pki.read("ca"));
     pki.connect(&any_host, "good", "elsewhere").unwrap();
     assert_refused(pki.connect(&any_host, "expired", "es.lan"), Problem::Expired, "expired");
+
     let as_name = |name| {
         let client = client_config_for_name(&trust, None, Some(name)).unwrap();
         handshake(client, server_config(&pki.identity("good"), None).unwrap(), "10.0.0.5").is_ok()
@@ -102,6 +107,7 @@ fn a_factory_certificate_is_accepted_only_if_it_is_given_or_pinned() {
     )) else {
         return;
     };
+
     for server in ["marked-as-ca", "v1", "expired", "odd", "rsa-v1"] {
         for trust in [Trust::Ca(pki.read(server)), fingerprint(&pki, server), Trust::Insecure] {
             for version in rustls::ALL_VERSIONS {
@@ -112,12 +118,14 @@ fn a_factory_certificate_is_accepted_only_if_it_is_given_or_pinned() {
         for trust in [Trust::System, Trust::Ca(pki.read("stranger"))] {
             assert_refused(pki.connect(&trust, server, "10.0.0.9"), Problem::SelfSigned, "is self-signed");
         }
+
         assert_refused(
             pki.connect(&fingerprint(&pki, "stranger"), server, "bmc"),
             Problem::OtherFingerprint,
             "SHA-256",
         );
     }
+
     let strict = |name| Trust::CaWithHostName(pki.read(name));
     pki.connect(&strict("marked-as-ca"), "marked-as-ca", "idrac").unwrap();
     assert_refused(
@@ -153,10 +161,12 @@ fn the_common_name_counts_only_without_alternative_names_and_name_constraints() 
     )) else {
         return;
     };
+
     let trust = Trust::Ca([pki.read("ca"), pki.read("limited")].concat());
     for (server, host) in [("v1", "DB.lan"), ("v3", "db.lan"), ("wildcard", "a.db.lan"), ("ip", "10.0.0.5")] {
         pki.connect(&trust, server, host).unwrap();
     }
+
     for (server, host) in [
         ("v1", "a.db.lan"),
         ("v3", "db"),
@@ -181,11 +191,13 @@ fn the_fingerprint_of_a_ca_trusts_what_it_signed() {
     ) else {
         return;
     };
+
     let printed = String::from_utf8(pki.read("printed")).unwrap();
     let trust = Trust::Fingerprints(vec![printed.parse().unwrap()]);
     pki.connect(&trust, "good", "es").unwrap();
     assert_refused(pki.connect(&trust, "good", "other"), Problem::WrongName, "only for es");
     assert_refused(pki.connect(&trust, "appended", "es"), Problem::UnknownIssuer, "signature");
+
     let digits = printed.trim().split('=').nth(1).unwrap();
     for text in [digits.replace(':', " "), format!("sha256:{}", digits.replace(':', "").to_lowercase())] {
         assert_eq!(text.parse::<Fingerprint>().unwrap().to_string(), digits);
@@ -204,6 +216,7 @@ fn a_server_accepts_client_certificates_of_its_ca_in_any_version() {
     for client in ["v1", "v3", "ca"] {
         pki.accept("ca", Some(client)).unwrap();
     }
+
     for (client, words) in [
         (None, "sent no certificate"),
         (Some("forged"), "signature does not match"),

@@ -25,6 +25,7 @@ fn pki(expiry_year: i32) -> Pki {
     let mut params = CertificateParams::new(vec!["kubernetes".into()]).unwrap();
     params.not_before = rcgen::date_time_ymd(2020, 1, 1);
     params.not_after = rcgen::date_time_ymd(expiry_year, 1, 1);
+
     let certificate = params.signed_by(&key_pair, &ca).unwrap();
     let config = ServerConfig::builder_with_provider(Arc::new(connection::tls::crypto_provider()))
         .with_safe_default_protocol_versions()
@@ -103,6 +104,7 @@ fn rejects_an_unknown_ca_a_wrong_name_and_an_expired_certificate() {
         let reply = https(server, &Trust::Ca(ca.clone()), name);
         assert_eq!(outcome(&reply), (Phase::Tls, Some(Cause::Certificate)), "{:?}", reply.error);
     }
+
     assert!(https(&expired_pki, &Trust::Insecure, "localhost").is_success(&[200]));
 }
 
@@ -117,6 +119,7 @@ fn reports_handshake_failures_in_the_tls_phase() {
         probe_server(|stream| thread::sleep(stream.ttl().map_or(Duration::ZERO, |_| Duration::from_secs(1)))),
         (Phase::Tls, Some(Cause::Timeout))
     );
+
     let (phase, cause) = probe_server(drop);
     assert_eq!(phase, Phase::Tls);
     assert!(matches!(cause, Some(Cause::Eof | Cause::Reset)), "{cause:?}");
@@ -129,11 +132,13 @@ fn follows_http_body_framing() {
     let outcome_for = |chunks| outcome(&http(chunks, Duration::ZERO));
     assert_eq!(outcome_for(&["HTTP/1.1 200 OK\r\n\r\nuntil closed"]), (Phase::Body, None));
     assert_eq!(outcome_for(&["HTTP/1.1 204 No\r\n\r\n"]), (Phase::Body, None));
+
     let unfinished_chunked_response = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n";
     assert_eq!(
         outcome_for(&["HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nok\r\n", "0\r\n\r\n"]),
         (Phase::Body, None)
     );
+
     let port = server(move |stream| respond(stream, &[unfinished_chunked_response], Duration::ZERO));
     let target =
         Target::new(&format!("http://127.0.0.1:{port}/"), &Trust::Insecure, None, Instant::now()).unwrap();

@@ -87,6 +87,7 @@ pub(super) fn handshake(client: ClientConfig, server: ServerConfig, host: &str) 
         }
         peers.swap(0, 1);
     }
+
     assert!(!peers.iter().any(|peer| peer.is_handshaking()));
     Ok(())
 }

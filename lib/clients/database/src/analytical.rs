@@ -123,6 +123,7 @@ impl Reader {
                 &relations.iter().take(50).map(|table| table.name.clone()).collect::<Vec<_>>(),
             )
         })?;
+
         let catalog = session.columns(table)?;
         let find_all = |names: &[String]| -> Result<Vec<Column>> {
             let missing = |name| {
@@ -135,11 +136,13 @@ impl Reader {
                 })
                 .collect()
         };
+
         let output = if options.columns.is_empty() { catalog.clone() } else { find_all(&options.columns)? };
         let cursor = find_all(&options.cursor)?;
         let table = session.table_expression(table)?;
         let start_bound = options.start_bound(cursor.len(), (cursor.len(), false))?;
         let clauses = clauses(&*session, &cursor, Selection::From(start_bound.as_ref()), &options);
+
         Ok(Self {
             session,
             options,
@@ -165,6 +168,7 @@ impl Reader {
             if matches!(column.json_type, JsonType::Json) && text.as_deref().is_some_and(json::is_null) {
                 json_nulls.push(column.name.clone());
             }
+
             match (text, &column.convert) {
                 (None, _) => batch.lines.extend_from_slice(b"null"),
                 (Some(text), Some(convert)) => {
@@ -176,6 +180,7 @@ impl Reader {
                 (Some(text), None) => value::write(&column.json_type, text, &mut batch.lines),
             }
         }
+
         batch.lines.extend_from_slice(b"}\n");
         let cursor = Cursor(&self.selected[count..], &row[count..]);
         if self
@@ -188,6 +193,7 @@ impl Reader {
         } else {
             batch.drop_duplicate(line_start);
         }
+
         Ok(())
     }
 }
@@ -211,6 +217,7 @@ fn clauses(session: &dyn Session, cursor: &[Column], selection: Selection, optio
             })
         }));
     }
+
     let filter =
         if conditions.is_empty() { String::new() } else { format!(" WHERE {}", conditions.join(" AND ")) };
     filter + &selection.order_by(&names)
@@ -253,6 +260,7 @@ impl RowSource for Reader {
                 return Ok(Some(column.name.clone()));
             }
         }
+
         Ok(None)
     }
 
@@ -261,6 +269,7 @@ impl RowSource for Reader {
             self.session
                 .start(&self.selected.iter().map(|column| &*column.expression).collect::<Vec<_>>(), &rest)?;
         }
+
         let mut last_row = None;
         let mut has_more = true;
         while has_more && batch.rows + batch.duplicates < u64::from(self.options.batch_rows) {
@@ -269,9 +278,11 @@ impl RowSource for Reader {
                 None => has_more = false,
             }
         }
+
         if !self.is_ordered() {
             return Ok(has_more);
         }
+
         let Some(row) = last_row else { return Ok(has_more) };
         let cursor = Cursor(&self.selected[self.prefixes.len()..], &row[self.prefixes.len()..]);
         let position = (0..cursor.0.len())
@@ -280,6 +291,7 @@ impl RowSource for Reader {
         if let Some(overlap) = &mut self.options.overlap {
             overlap.commit_batch(&batch.lines, &position)?;
         }
+
         if !self.options.overlap.as_ref().is_some_and(|overlap| overlap.is_late(&position[0])) {
             batch.position = Some(position);
         }

@@ -70,6 +70,7 @@ impl CursorReader {
             }
             Visibility::Hidden(_) | Visibility::InCommitOrder => None,
         };
+
         let stored_hold = checkpoint.held.take();
         let mut limit = Limit::None;
         if let Some(watch) = &mut watch {
@@ -82,6 +83,7 @@ impl CursorReader {
         if has_cursor {
             read.overlap = Some(Overlap::new(options.overlap_ms, &checkpoint.seen)?);
         }
+
         let reader = match &mut watch {
             Some(watch) => watch.open_reader(read)?,
             None => Reader::open(url, password, read)?,
@@ -92,6 +94,7 @@ impl CursorReader {
         if !options.accept_schema {
             opened.check_schema()?;
         }
+
         opened.check_table(options.accept_gaps)?;
         opened.describe_table(options.keeps_digest);
         Ok(opened)
@@ -101,6 +104,7 @@ impl CursorReader {
         if self.checkpoint.columns.is_empty() {
             return Ok(());
         }
+
         let column_change = schema::describe_schema_change(&self.checkpoint.columns, self.reader.columns());
         let key = &self.reader.source_columns().key;
         let key_change = schema::describe_key_change(self.checkpoint.key.as_deref(), key);
@@ -130,6 +134,7 @@ impl CursorReader {
             let message = "the table was created again with other rows: those up to the state's position would be skipped";
             return Err(Error::invalid(message).with_code("table_replaced"));
         }
+
         if table_match != TableMatch::Same {
             self.warnings.push(Warning::new(
                 "rows up to the state's position were changed or replaced, and are not read again",
@@ -195,6 +200,7 @@ impl CursorReader {
         } else {
             self.reader.next_batch(batch)?
         };
+
         self.advance(batch);
 
         batch.warnings.append(&mut self.warnings);
@@ -213,6 +219,7 @@ impl CursorReader {
         if let Some(digest) = &mut self.checkpoint.digest {
             digest::add_rows(digest, batch);
         }
+
         if let Some(position) = &batch.position {
             self.checkpoint.position = Some(position.iter().map(Scalar::to_json).collect());
         }
@@ -225,6 +232,7 @@ impl CursorReader {
         if !is_in_future(last_value, SystemTime::now()) {
             return None;
         }
+
         Some(Warning::new(
             format!(
                 "the last {column} is {last_value}, in the future: rows with earlier times will be missed"

@@ -32,6 +32,7 @@ impl Description {
             (ReadKind::Changes(slot), Url::Postgres(_)) => format!("cdc by {slot}"),
             (ReadKind::Changes(_), _) => "cdc by binlog".to_owned(),
         };
+
         let list = |name: &str, items: &[String]| match items {
             [] => String::new(),
             items => format!(" {name} {}", items.join(",")),

@@ -21,6 +21,7 @@ pub(crate) fn connect_to_any<T>(server: &Server, mut connect: impl FnMut(&Host) 
             result => return result,
         }
     }
+
     Err(Error::unavailable(reasons.join("; ")).with_code("network"))
 }
 
@@ -37,16 +38,19 @@ pub(crate) fn negotiate_tls<T>(
             Err(error) => error,
         };
         let is_tls_failure = error.code == Some("tls");
+
         // A second attempt with a wrong password would only bring a lockout nearer.
         let is_refused = is_tls_failure || error.code == Some("auth") && !error.is_wrong_password;
         if !is_refused {
             return Err(error);
         }
+
         // With `prefer`, a server may lack TLS; the reason that it gives without TLS is then the relevant one.
         let is_replaced = |first: &Error| server.tls.mode == TlsMode::Prefer && first.code == Some("tls");
         let is_refused_with_tls = server.tls.mode == TlsMode::Allow && !is_tls_failure;
         failure = failure.filter(|first| !is_replaced(first) && !is_refused_with_tls).or(Some(error));
     }
+
     Err(failure.unwrap_or_else(timeout_error))
 }
 

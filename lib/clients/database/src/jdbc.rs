@@ -21,6 +21,7 @@ fn host_list(server: &Server) -> Result<String, String> {
     if server.hosts.iter().any(crate::Host::is_socket) {
         return Err("a JDBC driver cannot use a socket: give host and port".into());
     }
+
     let has_probes = server.keepalive.is_some_and(|keepalive| keepalive != Keepalive::default());
     let unsupported = [
         ("hostaddr", server.hosts.iter().any(|host| host.address.is_some())),
@@ -32,6 +33,7 @@ fn host_list(server: &Server) -> Result<String, String> {
     if let Some((name, _)) = unsupported.iter().find(|(_, is_set)| *is_set) {
         return Err(format!("a JDBC driver has no {name}: remove it from the URL"));
     }
+
     Ok(server.hosts.iter().map(ToString::to_string).collect::<Vec<_>>().join(","))
 }
 
@@ -59,6 +61,7 @@ pub fn postgres_url(server: &Server) -> Result<String, String> {
         TlsMode::Require | TlsMode::VerifyCa => "verify-ca",
         TlsMode::VerifyFull => "verify-full",
     };
+
     let mut query: Query = vec![("sslmode", mode_name.into())];
     match (&files.ca_file, mode) {
         (_, TlsMode::Disable) => {}
@@ -71,9 +74,11 @@ pub fn postgres_url(server: &Server) -> Result<String, String> {
         }
         (None, _) => {}
     }
+
     if let Some((certificate, key)) = &files.identity {
         query.extend([("sslcert", path_text(certificate)), ("sslkey", path_text(key))]);
     }
+
     let server_type = server.target_session.map(|target| match target {
         TargetSession::Any => "any",
         TargetSession::ReadWrite | TargetSession::Primary => "primary",
@@ -103,6 +108,7 @@ pub fn mariadb_url(server: &Server) -> Result<String, String> {
     if server.tls.files.identity.is_some() {
         return Err("the JDBC driver takes a client certificate only from a key store: remove ssl-cert, and give the connection pool in NiFi the property keyStore".into());
     }
+
     let mode = tls_mode(server);
     let mode_name = match mode {
         TlsMode::Disable => "disable",
@@ -111,6 +117,7 @@ pub fn mariadb_url(server: &Server) -> Result<String, String> {
         TlsMode::VerifyCa => "verify-ca",
         TlsMode::VerifyFull => "verify-full",
     };
+
     let ca_file = if mode == TlsMode::Disable { None } else { server.tls.files.ca_file.as_deref() };
     let parameters = [
         ("sslMode", Some(mode_name.to_owned())),
@@ -119,6 +126,7 @@ pub fn mariadb_url(server: &Server) -> Result<String, String> {
         ("connectionAttributes", server.application_name.as_ref().map(|name| format!("program_name:{name}"))),
     ];
     let query: Query = parameters.into_iter().filter_map(|(name, value)| Some((name, value?))).collect();
+
     let subprotocol = match (server.hosts.len(), server.is_load_balanced) {
         (1, _) => "mariadb",
         (_, false) => "mariadb:sequential",

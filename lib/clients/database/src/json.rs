@@ -50,6 +50,7 @@ pub(crate) fn write_escaped(text: &[u8], out: &mut Vec<u8>) {
             escape => out.extend_from_slice(&[b'\\', escape]),
         }
     }
+
     out.extend_from_slice(&text[run_start..]);
 }
 

@@ -99,6 +99,7 @@ impl<'a> Selection<'a> {
         if columns.is_empty() {
             return String::new();
         }
+
         match self {
             Self::From(_) => format!(" ORDER BY {}", columns.join(",")),
             Self::Last => format!(" ORDER BY {} DESC LIMIT 1", columns.join(" DESC,")),
@@ -136,6 +137,7 @@ impl Overlap {
                 overlap.remember((*time_us, hash), 0);
             }
         }
+
         Ok(overlap)
     }
 
@@ -150,6 +152,7 @@ impl Overlap {
         if self.window_us > 0 {
             return Ok(StartBound::AtLeast(self.window_start(&after[0])?));
         }
+
         self.group.resumed_value = Some(after[..self.group.column_count].to_vec());
         // The state has no rows of the group if an older version wrote it, or if the group was too large.
         let has_group_rows = self.group.column_count > 0 && !self.seen_rows.is_empty();
@@ -186,6 +189,7 @@ impl Overlap {
         if self.window_us == 0 {
             return self.group.is_new(row, lines, line_start, &self.seen_rows);
         }
+
         let time_us = cursor_micros(&row.scalar(0)?)?;
         self.newest_us = self.newest_us.max(Some(time_us));
         let row = (time_us, hash_line(&lines[line_start..]));
@@ -194,6 +198,7 @@ impl Overlap {
         if counts.fetch_count <= counts.emit_count {
             return Ok(false);
         }
+
         self.pending_rows.push(row);
         if self.row_count + self.pending_rows.len() > MAX_OVERLAP_ROWS {
             return Err(too_many_rows_error("shorten it"));
@@ -216,9 +221,11 @@ impl Overlap {
             self.row_count -= expired_rows.values().map(|counts| counts.emit_count as usize).sum::<usize>();
             return Ok(());
         }
+
         if self.group.column_count == 0 {
             return Ok(());
         }
+
         if std::mem::take(&mut self.group.started_in_batch) {
             self.seen_rows.clear();
             self.row_count = 0;
@@ -227,10 +234,12 @@ impl Overlap {
             // The group's earlier rows were not remembered, so the next run resumes after the last row.
             return Ok(());
         }
+
         let time_us = self.newest_us.unwrap_or_default();
         for line in lines[self.group.start_offset..].split_inclusive(|byte| *byte == b'\n') {
             self.remember((time_us, hash_line(line)), 1);
         }
+
         self.group.start_offset = 0;
         if self.row_count > MAX_OVERLAP_ROWS {
             if !self.group.has_key {
@@ -289,10 +298,12 @@ impl CursorGroup {
             row.append_bytes(index, &mut self.next_value);
             self.next_value.push(0);
         }
+
         if self.next_value != self.last_value {
             std::mem::swap(&mut self.next_value, &mut self.last_value);
             self.start_offset = line_start;
             self.unmatched_rows.clear();
+
             let compare = |before: Vec<Scalar>| {
                 let is_equal = |(index, value): (usize, &Scalar)| Ok(row.scalar(index)?.may_equal(value));
                 before.iter().enumerate().map(is_equal).collect::<Result<Vec<_>>>()
@@ -305,9 +316,11 @@ impl CursorGroup {
                     seen.iter().map(|((_, hash), counts)| (*hash, counts.emit_count)).collect();
             }
         }
+
         if self.unmatched_rows.is_empty() {
             return Ok(true);
         }
+
         Ok(match self.unmatched_rows.get_mut(&hash_line(&lines[line_start..])) {
             Some(remaining) if *remaining > 0 => {
                 *remaining -= 1;
@@ -391,6 +404,7 @@ mod tests {
                 lines.truncate(line_start);
             }
         }
+
         overlap.commit_batch(&lines, &[row_at(rows.last().unwrap().0).0]).unwrap();
         verdicts
     }
@@ -400,6 +414,7 @@ mod tests {
         let mut overlap = Overlap::new(5000, &[]).unwrap();
         let cursor_time = "2026-01-01 00:00:10";
         assert_eq!(read_batch(&mut overlap, &[(cursor_time, "a"), (cursor_time, "b")]), [true, true]);
+
         let mut resumed_overlap = Overlap::new(5000, &overlap.seen()).unwrap();
         assert_eq!(
             read_batch(&mut resumed_overlap, &[(cursor_time, "a"), (cursor_time, "c")]),
@@ -422,10 +437,12 @@ mod tests {
                 [true],
                 "another batch of the same run"
             );
+
             let mut resumed_overlap = Overlap::new(window_ms, &overlap.seen()).unwrap();
             resumed_overlap.start_bound(Some(&after), (1, false)).unwrap();
             let is_new_flags = read_batch(&mut resumed_overlap, &[("2026-01-01", "a"); 4]);
             assert_eq!(is_new_flags, [false, false, false, true], "{window_ms}");
+
             let mut third_run = Overlap::new(window_ms, &resumed_overlap.seen()).unwrap();
             third_run.start_bound(Some(&after), (1, false)).unwrap();
             assert_eq!(read_batch(&mut third_run, &[("2026-01-01", "a"); 4]), [false; 4], "{window_ms}");
@@ -464,6 +481,7 @@ mod tests {
                 "{cursor}"
             );
         }
+
         let start_bound =
             Overlap::new(0, &[]).unwrap().start_bound(Some(&[row_at("2026-01-01").0]), (1, true));
         assert_eq!(start_bound.unwrap(), StartBound::AfterLastRow, "a state that remembers no rows");

@@ -264,6 +264,7 @@ pub fn collations(
     tables: &[String],
 ) -> Result<BTreeMap<String, BTreeMap<String, String>>> {
     type Query<'a> = Box<dyn FnMut(&str) -> Result<BTreeMap<String, String>> + 'a>;
+
     let mut query: Query = match url {
         #[cfg(not(minimal_build))]
         Url::Postgres(server) => {
@@ -309,9 +310,11 @@ pub fn first_rows_of(
     };
     let mut reader = Reader::open(url, password, options)?;
     let mut batch = Batch::default();
+
     if reader.0.first_sort_column() != Some(&range.column) {
         return Ok(None);
     }
+
     reader.next_batch(&mut batch)?;
     let mut until = range.until.clone();
     _ = ndjson::for_each_field(batch.lines.trim_ascii_end(), |_, value| {

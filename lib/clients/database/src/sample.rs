@@ -43,6 +43,7 @@ pub(crate) fn compare_samples(
             common_columns.iter().all(|(old, new)| column_hash(stored_row, *old) == column_hash(row, *new))
         })
     };
+
     // The known and the compared rows of each end.
     let counts = [&current.first, &current.last].map(|rows| {
         (rows.iter().take(COMPARED_ROWS).filter(|row| is_known(row)).count(), rows.len().min(COMPARED_ROWS))
@@ -114,6 +115,7 @@ mod tests {
         };
         assert_eq!(compare("b", 1..101, 101), Same, "rebuilt");
         assert_eq!(compare("b", 60..101, 101), Same, "rebuilt after retention");
+
         assert_eq!(compare("b", 1..95, 101), Same, "rebuilt without the last rows");
         assert_eq!(compare("b", 1..1, 0), Same, "nothing would be skipped");
         assert_eq!(compare("b", 1..101, 90), RowsDiffer, "restored from an older backup");

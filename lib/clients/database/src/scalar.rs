@@ -96,6 +96,7 @@ mod tests {
             let json_text = serde_json::to_string(&scalar).unwrap();
             assert_eq!(serde_json::from_str::<Scalar>(&json_text).unwrap(), scalar, "{json_text}");
         }
+
         assert!(serde_json::from_str::<Scalar>("null").is_err());
         assert!(serde_json::from_str::<Scalar>("{\"b64\":\"?\"}").is_err());
     }

@@ -12,6 +12,7 @@ pub fn describe_schema_change(before: &[String], after: &[String]) -> Option<Str
     if before == after {
         return None;
     }
+
     match (removed_columns.is_empty(), added_columns.is_empty()) {
         (true, true) => Some("the columns are in another order".to_owned()),
         (false, true) => Some(format!("gone: {removed_columns}")),

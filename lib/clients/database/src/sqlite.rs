@@ -142,12 +142,15 @@ impl Reader {
         if !path.exists() {
             return Err(Error::invalid(format!("{}: no such file", path.display())));
         }
+
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let mut connection = Connection::open_with_flags(path, flags)?;
         connection.busy_timeout(BUSY_TIMEOUT)?;
+
         let wait_policy = options.wait_policy.clone();
         connection
             .progress_handler(STEPS_PER_CANCEL_CHECK, Some(move || wait_policy.cancel_reason().is_some()))?;
+
         let table_columns = query_columns(&connection, &options.table)?;
         let output_columns = if options.columns.is_empty() {
             table_columns.iter().collect()
@@ -158,6 +161,7 @@ impl Reader {
                 .map(|name| find_column(&table_columns, name, &options.table))
                 .collect::<Result<Vec<_>>>()?
         };
+
         let columns =
             output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
         let names: Vec<_> = output_columns.iter().map(|column| column.name.clone()).collect();
@@ -170,6 +174,7 @@ impl Reader {
                 nullable.push(quote_identifier(&column.name));
             }
         }
+
         let key_columns = unique_key(&connection, &options.table, &table_columns)?;
         let first_cursor_column = options
             .cursor
@@ -177,28 +182,33 @@ impl Reader {
             .map(|name| find_column(&table_columns, name, &options.table))
             .transpose()?;
         let first_type = first_cursor_column.and_then(|column| sink_type(&column.sql_type));
+
         // Times are often declared as text.
         let starts_with_time = matches!(first_type.as_deref(), Some("timestamp" | "date" | "string"));
         let cursor_group = overlap::cursor_group(&order, &key_columns, starts_with_time);
         let is_key = |column: &&Column| key_columns.contains(&quote_identifier(&column.name));
         let mut declared_key: Vec<_> = table_columns.iter().filter(|column| column.key_index > 0).collect();
         declared_key.sort_by_key(|column| column.key_index);
+
         let declared_key: Vec<_> =
             declared_key.into_iter().filter(is_key).map(|column| column.name.clone()).collect();
         let sink_columns = output_columns.iter().map(|column| (&column.name, sink_type(&column.sql_type)));
         let source_columns = column_types::describe(sink_columns, &declared_key);
         let storage_id = storage_id(&connection, path)?;
         let has_key = !key_columns.is_empty();
+
         for name in key_columns {
             if !order.contains(&name) {
                 order.push(name);
             }
         }
+
         let start = options.start_bound(order.len(), cursor_group)?;
         let journal_mode: String = connection.query_row("PRAGMA journal_mode", [], |row| row.get(0))?;
         if journal_mode == "wal" {
             connection.execute_batch("BEGIN")?;
         }
+
         let encoder = PageEncoder {
             field_prefixes: json::field_prefixes(names.iter().map(String::as_str)),
             json_names: output_columns
@@ -215,6 +225,7 @@ impl Reader {
             records_positions: options.overlap.is_some(),
             max_rows: options.batch_rows,
         };
+
         let connection = Some(connection);
         Ok(Self {
             connection,
@@ -241,6 +252,7 @@ impl Reader {
             .map(|name| quote_identifier(name))
             .chain(self.sort_columns.iter().cloned())
             .collect();
+
         let mut conditions: Vec<_> =
             self.nullable_columns.iter().map(|name| format!("{name} IS NOT NULL")).collect();
         let mut bound_values = Vec::new();
@@ -249,11 +261,13 @@ impl Reader {
             conditions.push(format!("({columns}) {operator} ({})", vec!["?"; values.len()].join(",")));
             bound_values.extend_from_slice(values);
         }
+
         let mut sql =
             format!("SELECT {} FROM {}", selected_columns.join(","), quote_identifier(&self.options.table));
         if !conditions.is_empty() {
             sql += &format!(" WHERE {}", conditions.join(" AND "));
         }
+
         sql += &selection.order_by(&self.sort_columns);
         (sql, bound_values)
     }
@@ -278,6 +292,7 @@ impl Reader {
                 _ => return Err(error.into()),
             },
         }
+
         Ok(())
     }
 
@@ -286,6 +301,7 @@ impl Reader {
         if self.paging == Paging::ShouldSort {
             self.sort_remaining_rows()?;
         }
+
         if self.has_key
             && let Some(connection) = &self.connection
         {
@@ -302,10 +318,12 @@ impl Reader {
             }
             return Ok(page);
         }
+
         if let Some(connection) = self.connection.take() {
             let (sql, bound_values) = self.build_query(Selection::From(self.start_bound.as_ref()));
             self.pages = Some(stream_pages(connection, sql, bound_values, self.encoder.clone()));
         }
+
         let page = self.pages.as_ref().and_then(|pages| pages.recv().ok());
         page.unwrap_or_else(|| Err(Error::unavailable("reading the database stopped early")))
     }
@@ -318,6 +336,7 @@ impl Reader {
             batch.json_nulls = std::mem::take(&mut page.json_nulls);
             return Ok(());
         };
+
         let mut start = 0;
         let mut json_nulls = std::mem::take(&mut page.json_nulls).into_iter().peekable();
         let rows = page.line_ends.iter().zip(page.positions.chunks(self.encoder.sort_columns));
@@ -332,6 +351,7 @@ impl Reader {
                 batch.drop_duplicate(line_start);
             }
         }
+
         if page.last_position.is_empty() {
             Ok(())
         } else {
@@ -380,6 +400,7 @@ impl PageEncoder {
             if !json_nulls.is_empty() {
                 page.json_nulls.push((page.line_ends.len(), json_nulls));
             }
+
             page.line_ends.push(page.lines.len());
             page.last_position.clear();
             for index in output_column_count..output_column_count + self.sort_columns {
@@ -389,6 +410,7 @@ impl PageEncoder {
                 page.positions.extend_from_slice(&page.last_position);
             }
         }
+
         Ok(page)
     }
 
@@ -413,6 +435,7 @@ impl PageEncoder {
                 ValueRef::Blob(bytes) => json::write_base64(bytes, out),
             }
         }
+
         out.extend_from_slice(b"}\n");
         Ok(json_nulls)
     }
@@ -555,6 +578,7 @@ fn query_columns(connection: &Connection, table: &str) -> Result<Vec<Column>> {
     if !columns.is_empty() {
         return Ok(columns);
     }
+
     let sql = "SELECT name FROM sqlite_schema WHERE type IN ('table','view') AND name NOT LIKE 'sqlite_%' ORDER BY name";
     let mut statement = connection.prepare(sql)?;
     let available_tables =
@@ -569,12 +593,14 @@ fn unique_key(connection: &Connection, table: &str, columns: &[Column]) -> Resul
         connection.query_row(sql, [table], |row| Ok((row.get(0)?, row.get(1)?)))?;
     let mut key_columns: Vec<_> = columns.iter().filter(|column| column.key_index > 0).collect();
     key_columns.sort_by_key(|column| column.key_index);
+
     // In SQLite, a primary key may contain NULLs unless it is an alias of the rowid.
     let is_rowid_alias = key_columns.len() == 1 && key_columns[0].sql_type.eq_ignore_ascii_case("integer");
     let is_never_null = without_rowid || is_rowid_alias || key_columns.iter().all(|column| column.not_null);
     if is_never_null && !key_columns.is_empty() {
         return Ok(key_columns.iter().map(|column| quote_identifier(&column.name)).collect());
     }
+
     let is_shadowed = |alias: &&str| columns.iter().any(|column| column.name.eq_ignore_ascii_case(alias));
     let rowid = ["rowid", "_rowid_", "oid"].into_iter().find(|alias| !is_shadowed(alias));
     Ok(rowid.filter(|_| table_type == "table").map(str::to_owned).into_iter().collect())
@@ -606,6 +632,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.db");
         Connection::open(&path).unwrap().execute_batch(schema).unwrap();
+
         let mut reader = Reader::open(&path, options)?;
         let mut lines = Vec::new();
         loop {
@@ -632,6 +659,7 @@ mod tests {
                (CAST(x'ff' AS TEXT)),(12345678901234567890),(1.0)",
             read_options(100),
         );
+
         let expected_values = [
             "9223372036854775807",
             "0.1",
@@ -644,6 +672,7 @@ mod tests {
             "1.2345678901234567e+19",
             "1.0",
         ];
+
         let expected: Vec<_> = expected_values
             .iter()
             .enumerate()
@@ -696,6 +725,7 @@ mod tests {
             let writer = Connection::open(&path).unwrap();
             writer.execute_batch(&format!("CREATE TABLE t(id INTEGER PRIMARY KEY, at REAL NOT NULL); {index}
                 INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1000) SELECT i, -i FROM n")).unwrap();
+
             let mut reader =
                 Reader::open(&path, ReadOptions { cursor: vec!["at".into()], ..read_options(10) }).unwrap();
             let mut text = Vec::new();
@@ -706,6 +736,7 @@ mod tests {
                 text.extend(batch.lines);
                 writer.execute_batch("BEGIN EXCLUSIVE; COMMIT").unwrap();
             }
+
             let expected: Vec<_> =
                 (1..=1000).rev().map(|id| format!("{{\"id\":{id},\"at\":-{id}.0}}\n")).collect();
             assert_eq!(String::from_utf8(text).unwrap(), expected.concat());

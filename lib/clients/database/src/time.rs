@@ -28,11 +28,13 @@ impl<'a> TextTimestamp<'a> {
         let has_byte = |index: usize, byte: u8| bytes.get(index) == Some(&byte);
         let year = parse_digits(0, 4)?;
         let month = parse_digits(5, 7)?;
+
         let day = parse_digits(8, 10)?;
         if !has_byte(4, b'-') || !has_byte(7, b'-') || !(1..=12).contains(&month) || !(1..=31).contains(&day)
         {
             return None;
         }
+
         let date_us = days_from_civil(year, month, day) * DAY_US;
         if text.len() == 10 {
             return Some(Self {
@@ -43,12 +45,14 @@ impl<'a> TextTimestamp<'a> {
                 zone: "",
             });
         }
+
         let separator = char::from(bytes[10]);
         let hour = parse_digits(11, 13)?;
         let minute = parse_digits(14, 16)?;
         if !matches!(separator, 'T' | ' ') || !has_byte(13, b':') || hour > 24 || minute > 59 {
             return None;
         }
+
         let mut micros = date_us + (hour * 60 + minute) * 60_000_000;
         let mut offset = 16;
         let has_seconds = has_byte(offset, b':');
@@ -67,6 +71,7 @@ impl<'a> TextTimestamp<'a> {
                 offset += 1 + fraction_digits;
             }
         }
+
         let zone = text.get(offset..)?;
         let is_valid_zone = zone.is_empty()
             || zone == "Z"
@@ -90,6 +95,7 @@ impl<'a> TextTimestamp<'a> {
         let Some(separator) = self.separator else { return timestamp_text };
         let seconds = time_of_day_us / 1_000_000;
         timestamp_text += &format!("{separator}{:02}:{:02}", seconds / 3600, seconds / 60 % 60);
+
         if self.has_seconds {
             timestamp_text += &format!(":{:02}", seconds % 60);
         }
@@ -146,6 +152,7 @@ mod tests {
         ] {
             assert_eq!(TextTimestamp::parse(text).unwrap().format_earlier(by_us), expected);
         }
+
         for bad in [
             "",
             "2026",

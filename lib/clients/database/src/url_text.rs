@@ -46,6 +46,7 @@ impl UrlText {
             return Err(Error::invalid(context, "every user can see a password on the command line")
                 .hint("--password file:PATH or env:NAME"));
         }
+
         for warning in parsed.warnings {
             fault::log::warn_with_hint(format!("{context}: {}", warning.message), warning.hint);
         }

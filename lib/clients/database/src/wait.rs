@@ -58,6 +58,7 @@ impl WaitPolicy {
                 return Ok(output);
             }
         }
+
         runtime.block_on(async {
             loop {
                 if let Ok(output) = tokio::time::timeout(CANCEL_POLL_INTERVAL, future.as_mut()).await {

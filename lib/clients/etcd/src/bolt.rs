@@ -105,6 +105,7 @@ pub fn check<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<DatabaseSummary
     if meta.pages.checked_mul(meta.page_bytes) != Some(bytes) {
         return Err(CheckError::Length { bytes, pages: meta.pages, page_bytes: meta.page_bytes });
     }
+
     let mut walker = TreeWalker {
         file,
         meta,
@@ -113,6 +114,7 @@ pub fn check<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<DatabaseSummary
         key_count: 0,
         revision: None,
     };
+
     walker.walk_bucket(meta.root_page, Bucket::Root)?;
     Ok(DatabaseSummary {
         page_bytes: meta.page_bytes,
@@ -171,9 +173,11 @@ fn parse_meta(meta: &[u8]) -> Result<Meta, &'static str> {
     if read_u32(4) != BOLT_FORMAT_VERSION {
         return Err("another version of the format");
     }
+
     if read_u64(META_BYTES) != fnv1a(&meta[..META_BYTES]) {
         return Err("the checksum of the meta page is wrong");
     }
+
     let page_bytes = u64::from(read_u32(8));
     if !page_bytes.is_power_of_two() || !(512..=1 << 20).contains(&page_bytes) {
         return Err("no page size");
@@ -221,6 +225,7 @@ impl<F: ReadAt + ?Sized> TreeWalker<'_, F> {
             }
             self.visit_leaf(&page, bucket, &mut stack)?;
         }
+
         Ok(())
     }
 
@@ -233,6 +238,7 @@ impl<F: ReadAt + ?Sized> TreeWalker<'_, F> {
         if bucket != Bucket::Root {
             self.key_count += u64::from(page.element_count);
         }
+
         for index in 0..page.element_count {
             let element = page.element(self.file, index)?;
             if element.is_bucket {
@@ -255,6 +261,7 @@ impl<F: ReadAt + ?Sized> TreeWalker<'_, F> {
                 self.revision = self.revision.max(main_revision);
             }
         }
+
         Ok(())
     }
 
@@ -273,6 +280,7 @@ impl<F: ReadAt + ?Sized> TreeWalker<'_, F> {
             *byte |= bit;
             self.used_pages += 1;
         }
+
         Ok(())
     }
 }

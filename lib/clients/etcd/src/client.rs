@@ -74,6 +74,7 @@ impl Client {
         if host.is_empty() || endpoint.uri().path() != "/" {
             return Err(invalid_url_error("is not the URL of a member, such as https://10.0.0.21:2379"));
         }
+
         let mut endpoint = endpoint
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(2 * WINDOW_BYTES)
@@ -91,6 +92,7 @@ impl Client {
                 if let Some(identity) = &tls.identity {
                     tls_config = tls_config.identity(identity.clone());
                 }
+
                 endpoint = endpoint.tls_config_with_verifier(tls_config, verifier).map_err(|error| {
                     Error::Invalid(match Error::from_transport(&error) {
                         Error::Tls(text) | Error::Transport(text) | Error::Invalid(text) => {
@@ -102,6 +104,7 @@ impl Client {
             }
             _ => return Err(invalid_url_error("is neither http nor https")),
         }
+
         let runtime = Builder::new_current_thread().enable_all().build();
         let runtime = Arc::new(runtime.map_err(|error| Error::Transport(error.to_string()))?);
         Ok(Self { url: url.to_owned(), endpoint, channel: OnceCell::new(), runtime })

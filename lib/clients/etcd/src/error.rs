@@ -74,6 +74,7 @@ impl Error {
         if let Some(cause) = status.source() {
             return Self::from_transport(cause);
         }
+
         let message = status.message().trim_start_matches("etcdserver: ").to_owned();
         let code = match status.code() {
             C::DeadlineExceeded | C::Cancelled => return Self::Timeout,
@@ -91,10 +92,12 @@ impl Error {
         if causes(error).any(<dyn StdError>::is::<tonic::codegen::http::uri::InvalidUri>) {
             return Self::Invalid(message);
         }
+
         // The HTTP/2 layer converts a rustls error to a string.
         if let Some(explanation) = explain(error).or_else(|| explain_text(&message)) {
             return Self::Tls(explanation.message);
         }
+
         let io_error = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>()).last();
         match io_error.map(io::Error::kind) {
             Some(io::ErrorKind::ConnectionRefused) => Self::ConnectionRefused,

@@ -126,6 +126,7 @@ impl From<proto::StatusResponse> for Status {
         // Protobuf cannot distinguish absent from zero, and a running member never reports zero for these.
         let nonzero = |value: u64| Some(value).filter(|value| *value > 0);
         let to_unsigned = |value: i64| u64::try_from(value).unwrap_or_default();
+
         Self {
             cluster_id: header.cluster_id,
             member_id: header.member_id,
@@ -190,6 +191,7 @@ mod tests {
                 is_learner,
             })
         };
+
         Members {
             cluster_id: 1,
             list: vec![

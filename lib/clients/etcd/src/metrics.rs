@@ -30,6 +30,7 @@ impl Metrics {
                 _ => {}
             }
         }
+
         metrics
     }
 }

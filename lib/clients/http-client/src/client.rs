@@ -143,6 +143,7 @@ impl Client {
                 return self.finish(route, request, outcome, deadline);
             }
         }
+
         drop(sender);
         let outcome = self.block_on_until(request.progress_deadline(deadline), response_future);
         self.finish(route, request, outcome, deadline)
@@ -184,6 +185,7 @@ impl Client {
     ) -> Result<reqwest::RequestBuilder> {
         let method = Method::from_bytes(request.method.as_bytes())
             .map_err(|_| Error::Request(format!("`{}` is not a method", request.method)))?;
+
         // For methods that take a body, some servers require an explicit length of 0 (status 411; RFC 9110
         // §8.6).
         let needs_zero_length = length == 0 && [Method::POST, Method::PUT, Method::PATCH].contains(&method);
@@ -191,6 +193,7 @@ impl Client {
         if needs_zero_length {
             builder = builder.header(CONTENT_LENGTH, 0);
         }
+
         let default_headers = self.headers.iter().map(|header| (&header.name, &header.value));
         for (name, value) in request.headers.iter().map(|(name, value)| (name, value)).chain(default_headers)
         {
@@ -199,6 +202,7 @@ impl Client {
             let name = HeaderName::from_bytes(name.as_bytes()).map_err(|_| invalid_header_error())?;
             builder = builder.header(name, HeaderValue::from_str(value).map_err(|_| invalid_header_error())?);
         }
+
         if let Some(token) = &self.token {
             let mut authorization = HeaderValue::from_str(&token.header()?)
                 .map_err(|_| Error::Request("the token has invalid characters".into()))?;
@@ -215,6 +219,7 @@ impl Client {
             if deadline <= now {
                 return Err(Error::Timeout);
             }
+
             let mut wake_at = deadline;
             if let Some(stop) = &self.stop {
                 if stop.is_requested() {
@@ -222,6 +227,7 @@ impl Client {
                 }
                 wake_at = wake_at.min(now + STOP_POLL_INTERVAL);
             }
+
             let bounded_wait = async { tokio::time::timeout_at(wake_at.into(), future.as_mut()).await };
             if let Ok(output) = self.runtime.block_on(bounded_wait) {
                 return Ok(output);

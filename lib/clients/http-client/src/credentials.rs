@@ -84,6 +84,7 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             assert_eq!(token.header().unwrap(), format!("Bearer {}", text.trim()));
         }
+
         std::fs::write(&path, "\u{feff}three\r\n").unwrap();
         assert_eq!(token.header().unwrap(), "Bearer three");
         assert!(

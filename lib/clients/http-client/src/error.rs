@@ -241,6 +241,7 @@ impl From<reqwest::Error> for Error {
         if let Some(explanation) = explain(&error) {
             return Self::Tls { code: explanation.code(), text: explanation.message, hint: explanation.hint };
         }
+
         let code = match causes(&error).filter_map(|cause| cause.downcast_ref::<io::Error>()).last() {
             _ if error.is_timeout() => "timeout",
             _ if error.is_dns() => "resolve",
@@ -248,6 +249,7 @@ impl From<reqwest::Error> for Error {
             None if error.is_connect() => "connect",
             None => "reset",
         };
+
         let text = root_message(&error);
         match (error.is_connect(), code) {
             (true, "timeout") => Self::Connect { code, text: "no connection in time".into() },
@@ -276,6 +278,7 @@ pub(crate) fn root_message(error: &(dyn StdError + 'static)) -> String {
 pub fn io_error_code(error: &io::Error) -> &'static str {
     // EMFILE and ENFILE have no kind of their own.
     const OUT_OF_DESCRIPTORS: [i32; 2] = [23, 24];
+
     match error.kind() {
         ErrorKind::TimedOut | ErrorKind::WouldBlock => "timeout",
         ErrorKind::ConnectionRefused => "refused",

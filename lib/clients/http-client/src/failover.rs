@@ -37,6 +37,7 @@ impl Servers {
         let is_safe = ["GET", "HEAD"].contains(&request.method.as_str());
         let mut index = self.current.load(Ordering::Relaxed);
         let mut failures = Vec::new();
+
         loop {
             let result = send(&format!("{}{path}", self.urls[index]));
             let can_repeat = match &result {
@@ -45,6 +46,7 @@ impl Servers {
                 Ok(_) => is_safe,
                 Err(error) => is_safe || !error.may_have_arrived(),
             };
+
             let next = (index + 1) % self.urls.len();
             // Another thread may have moved on already.
             let _ = self.current.compare_exchange(index, next, Ordering::Relaxed, Ordering::Relaxed);
@@ -58,6 +60,7 @@ impl Servers {
                 },
                 Err(error) => error,
             };
+
             failures.push((self.urls[index].clone(), error));
             if is_last {
                 return Err(Error::Servers(ServerFailures(failures)));

@@ -46,6 +46,7 @@ mod tests {
             error(json!({"a": {"b": [range], "c": [range, {"start": 1}]}})),
             "a: c: missing field `end`"
         );
+
         assert!(
             error(json!({"a": {"b": [{"start": 1, "end": -2}]}})).starts_with("a: b: end: invalid value")
         );

@@ -81,6 +81,7 @@ impl Response {
         if (200..300).contains(&status) {
             return Ok(self);
         }
+
         let retry_after = self.retry_after();
         let proxy = self.answering_proxy().cloned();
         let location = self.header("location").filter(|_| (300..400).contains(&status));
@@ -89,6 +90,7 @@ impl Response {
             // The status is the error, so a failure to read the body is ignored.
             let _ = self.reader().take(MAX_QUOTED_BYTES).read_to_end(&mut body);
         }
+
         let body_excerpt = String::from_utf8_lossy(&body);
         let body_excerpt: String = body_excerpt.split_whitespace().collect::<Vec<_>>().join(" ");
         let mut body_excerpt: String = body_excerpt.chars().filter(|c| !c.is_control()).collect();

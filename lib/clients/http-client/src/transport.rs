@@ -45,6 +45,7 @@ impl Transport {
         if options.offers_http2 {
             tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         }
+
         Ok(Self {
             tls,
             proxy: options.proxy.clone(),
@@ -64,6 +65,7 @@ impl Transport {
             return Err(Error::Request("not an http:// or https:// URL".into()));
         };
         let server = Address { host: host.trim_matches(['[', ']']).to_owned(), port };
+
         // A proxy would resolve the name itself, and miss the address that overrides it.
         let is_overridden = self.resolve.iter().any(|(name, _)| name.eq_ignore_ascii_case(host));
         let proxy = match self.proxy {
@@ -92,6 +94,7 @@ impl Transport {
         for (host, address) in &self.resolve {
             builder = builder.resolve(host, *address);
         }
+
         if let Some(path) = &self.unix_socket {
             builder = builder.unix_socket(path.as_path());
         }
@@ -103,6 +106,7 @@ impl Transport {
             let url = proxy.url_with_credentials().replacen("socks5://", "socks5h://", 1);
             builder = builder.proxy(reqwest::Proxy::all(url)?);
         }
+
         builder.build()
     }
 }

@@ -17,6 +17,7 @@ pub(crate) fn refusal_status(proxy: &ProxyUrl, server: &Address, deadline: Insta
     if proxy.scheme() != "http" {
         return None;
     }
+
     let deadline = deadline.min(Instant::now() + TIMEOUT);
     let time_left = || deadline.saturating_duration_since(Instant::now());
     let addresses = connection::resolve(proxy.address(), deadline).ok()?;
@@ -26,6 +27,7 @@ pub(crate) fn refusal_status(proxy: &ProxyUrl, server: &Address, deadline: Insta
     socket
         .write_all(format!("CONNECT {server} HTTP/1.1\r\nHost: {server}\r\n{login}\r\n").as_bytes())
         .ok()?;
+
     socket.set_read_timeout(Some(time_left())).ok()?;
     let mut start = [0; "HTTP/1.1 200".len()];
     socket.read_exact(&mut start).ok()?;

@@ -78,6 +78,7 @@ fn streams_every_byte_in_order() {
         }
         connection.write_all(b"0\r\n\r\n").unwrap();
     });
+
     let mut body_text = String::new();
     default_client()
         .get(&format!("http://{address}/"), default_deadline())
@@ -153,6 +154,7 @@ fn headers_body_and_token_arrive() {
         let status = if is_expected && &body == b"{}" { 200 } else { 400 };
         write!(connection, "HTTP/1.1 {status} .\r\nContent-Length: 0\r\n\r\n").unwrap();
     });
+
     let options = Options { token: Some(Token::Text("t0\n".into())), ..Options::default() };
     let request = Request::post_json(&format!("http://{address}/x"), "{}").header("x-a", "b");
     assert_eq!(Client::new(&options).unwrap().send(&request, default_deadline()).unwrap().status(), 200);
@@ -170,6 +172,7 @@ fn consume_body(connection: &mut TcpStream, head: &str) -> (u64, u64) {
         byte_count += filled as u64;
         byte_sum += buffer[..filled].iter().map(|byte| u64::from(*byte)).sum::<u64>();
     }
+
     (byte_count, byte_sum)
 }
 
@@ -185,6 +188,7 @@ fn streams_a_request_body() {
         )
         .unwrap();
     });
+
     let request = Request::new("PATCH", &format!("http://{address}/"));
     // An odd length that exceeds the queue, a single byte, and an empty body.
     for length in [3_000_001, 1, 0] {
@@ -193,6 +197,7 @@ fn streams_a_request_body() {
             default_client().send_streaming(&request, &mut body, length, default_deadline()).unwrap();
         assert_eq!(response.text(100).unwrap(), format!("{length} {}", length * 3));
     }
+
     let error =
         default_client().send_streaming(&request, &mut &b"short"[..], 6, default_deadline()).unwrap_err();
     assert!(matches!(error, Error::Body(_)), "{error:?}");
@@ -221,6 +226,7 @@ fn a_stalled_body_times_out_before_the_deadline() {
     });
     let url = format!("http://{address}/");
     let stall_timeout = Duration::from_millis(200);
+
     let deadline = Instant::now() + Duration::from_mins(5);
     let error = default_client()
         .send(&Request::get(&url).stall_timeout(stall_timeout), deadline)
@@ -228,6 +234,7 @@ fn a_stalled_body_times_out_before_the_deadline() {
         .bytes(100)
         .unwrap_err();
     assert_eq!(error.code(), "timeout");
+
     // The server is still sleeping on the first connection, so it never accepts this one.
     let request = Request::new("PUT", &url).stall_timeout(stall_timeout);
     let error =
@@ -272,9 +279,11 @@ fn tls() -> TlsFixture {
         let leaf = CertificateParams::new(vec![name.to_owned()]).unwrap().signed_by(&key, &ca).unwrap();
         (leaf.pem(), key.serialize_pem())
     };
+
     let (certificate, key) = issue_certificate("etcd.lan");
     let mut roots = rustls::RootCertStore::empty();
     roots.add(ca.der().clone()).unwrap();
+
     let provider = Arc::new(connection::tls::crypto_provider());
     let verifier =
         rustls::server::WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider));
@@ -287,6 +296,7 @@ fn tls() -> TlsFixture {
             PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap(),
         )
         .unwrap();
+
     let config = Arc::new(config);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
@@ -301,6 +311,7 @@ fn tls() -> TlsFixture {
             }
         }
     });
+
     let server_cert = certificate;
     let (certificate, key) = issue_certificate("client");
     TlsFixture {
@@ -321,16 +332,20 @@ fn verifies_both_sides_with_mutual_tls() {
         resolve: vec![("etcd.lan".into(), tls.address)],
         ..Options::default()
     };
+
     let get = |options: &Options, url: &str| {
         Client::new(options).unwrap().get(url, default_deadline()).and_then(|response| response.text(10))
     };
     assert_eq!(get(&valid_options, &url).unwrap(), "ok");
+
     // The failures: another authority, another name, and no client certificate.
     let other_ca = Options { trust: Trust::System, ..valid_options.clone() };
     let error = get(&other_ca, &url).unwrap_err();
     assert_eq!((error.code(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
+
     let error = get(&valid_options, &format!("https://{}/", tls.address)).unwrap_err();
     assert_eq!((error.code(), error.kind()), ("certificate", FaultKind::Invalid), "{error:?}");
+
     // A pinned certificate is accepted for any name.
     let pinned_options = Options { trust: Trust::Ca(tls.server_cert.into_bytes()), ..valid_options.clone() };
     assert_eq!(get(&pinned_options, &format!("https://{}/", tls.address)).unwrap(), "ok");

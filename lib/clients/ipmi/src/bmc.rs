@@ -145,6 +145,7 @@ impl<'a> Bmc<'a> {
         let mut retry = Retry::new(BUSY_BACKOFF_RANGE.0, BUSY_BACKOFF_RANGE.1)
             .stop(Arc::clone(&self.options.stop))
             .max_attempts(self.options.max_tries);
+
         loop {
             let response = match &mut self.interface {
                 Interface::Lan(lan) => lan.exchange(destination, netfn, command, data),

@@ -58,6 +58,7 @@ pub(crate) fn read_status(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     let fault_names: Vec<_> = faults.map(|fault| fault.2).collect();
     let state = if fault_names.is_empty() { "enabled".to_owned() } else { fault_names.join(",") };
     let power_on = f64::from(power & 1);
+
     Ok(vec![
         Metric::new("power_on", Some(power_on), "", labels("chassis", "Chassis")),
         Metric {
@@ -80,6 +81,7 @@ pub(crate) fn read_power(bmc: &mut Bmc) -> Result<Vec<Metric>> {
         Err(error) if error.completion_code.is_some_and(|code| code != code::BUSY) => return Ok(Vec::new()),
         capabilities => capabilities?,
     };
+
     // Request the current reading, not a rolling average.
     let response = match bmc.request(NETFN_GROUP_EXTENSION, 0x02, &[DCMI_GROUP_ID, 0x01, 0x00, 0x00]) {
         Err(error) if error.reason.code == "unsupported" => return Ok(Vec::new()),
@@ -90,6 +92,7 @@ pub(crate) fn read_power(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     else {
         return Err(Error::protocol("no power reading in its answer"));
     };
+
     let is_active = state & 0x40 != 0;
     let watts = f64::from(u16::from_le_bytes([low, high]));
     let metric =

@@ -81,10 +81,12 @@ impl SessionKeys {
         let mut payload = vec![0; AES_BLOCK_BYTES];
         getrandom::fill(&mut payload).expect("the system has random numbers");
         payload.extend(message);
+
         let pad_length =
             u8::try_from(AES_BLOCK_BYTES - 1 - message.len() % AES_BLOCK_BYTES).expect("less than a block");
         payload.extend(1..=pad_length);
         payload.push(pad_length);
+
         let (iv, padded_message) = payload.split_at_mut(AES_BLOCK_BYTES);
         let iv: &[u8; AES_BLOCK_BYTES] = (&*iv).try_into().expect("a block");
         cbc::Encryptor::<Aes128>::new(&self.encryption_key.into(), &(*iv).into())

@@ -22,6 +22,7 @@ impl Conversion {
         // M and B are signed 10-bit numbers, and the exponents are signed 4-bit numbers.
         let signed10 = |low: u8, high: u8| i16::from_be_bytes([high & 0xc0 | low >> 2, low << 6]) >> 6;
         let signed4 = |bits: u8| (bits << 4).cast_signed() >> 4;
+
         Self {
             data_format,
             linearization: linearization & 0x7f,
@@ -51,8 +52,10 @@ impl Conversion {
             2 => f64::from(raw.cast_signed()),
             _ => return None,
         };
+
         let m = f64::from(self.m);
         let b = f64::from(self.b);
+
         // Calculate with integers as long as possible, so that 12.06 comes out as exactly 12.06.
         let (linear_term, exponent) = match self.b_exponent {
             0.. => (m * x + scaled(b, self.b_exponent), self.result_exponent),

@@ -44,6 +44,7 @@ impl Error {
     /// Converts a nonzero completion code (IPMI 2.0 specification, table 5-2).
     pub(crate) fn from_completion_code(code: u8) -> Self {
         use FaultKind::{Invalid, Unavailable};
+
         let (label, kind, message) = match code {
             code::BUSY | 0xc3 | 0xce => ("busy", Unavailable, "it is busy"),
             code::INVALID_COMMAND | code::INVALID_FOR_LUN => {
@@ -59,6 +60,7 @@ impl Error {
             0xd3 => ("unreachable", Unavailable, "the controller behind it does not answer"),
             _ => ("status", Invalid, "it refused the command"),
         };
+
         let error = Self {
             completion_code: Some(code),
             ..Self::new(label, kind, format!("{message} (code {code:#04x})"))

@@ -49,6 +49,7 @@ impl<'a> LanSession<'a> {
         {
             return too_long_error("password or key", MAX_PASSWORD_BYTES);
         }
+
         let mut lan = Self {
             options,
             transport: Transport::open(address, options)?,
@@ -75,6 +76,7 @@ impl<'a> LanSession<'a> {
             Err(error) if matches!(error.reason.code, "cipher" | "timeout") => error,
             session => return session,
         };
+
         let fallback = if first == Cipher::Suite3 { Cipher::Suite17 } else { Cipher::Suite3 };
         let session = log_in(&mut self.transport, self.options, fallback, self.options.max_tries);
         session.map_err(|second| if second.reason.code == "cipher" { error } else { second })
@@ -85,6 +87,7 @@ impl<'a> LanSession<'a> {
     fn check_capabilities(&mut self) -> Result<()> {
         let header =
             MessageHeader { responder: BMC_ADDRESS, lun: 0, netfn: NETFN_APP, command: 0x38, sequence: 0 };
+
         // 0x8e requests the current channel, with the IPMI 2.0 extended data.
         let request = sessionless_packet(&header.encode(&[0x8e, self.options.privilege as u8]));
         let (code, capabilities) = self.transport.request(
@@ -96,6 +99,7 @@ impl<'a> LanSession<'a> {
                     .map(|(code, data)| (code, data.to_vec()))
             },
         )?;
+
         let is_v15_only = code == 0 && capabilities.get(1).is_some_and(|flags| flags & 0x80 == 0);
         if is_v15_only {
             return Err(Error::protocol("it only supports IPMI 1.5, which is not encrypted").into_fatal());
@@ -120,6 +124,7 @@ impl<'a> LanSession<'a> {
             command,
             sequence: self.request_sequence,
         };
+
         let bridge_header = MessageHeader {
             responder: BMC_ADDRESS,
             lun: 0,
@@ -136,6 +141,7 @@ impl<'a> LanSession<'a> {
         } else {
             command_header.encode(data)
         };
+
         let keys = &session.keys;
         let bmc_id = session.bmc_id;
         let console_id = session.console_id;
@@ -145,6 +151,7 @@ impl<'a> LanSession<'a> {
             *sequence = sequence.wrapping_add(1).max(1);
             session_packet(bmc_id, *sequence, &keys.encrypt(&message), |bytes| keys.sign(bytes))
         };
+
         let parse_response = |bytes: &[u8]| {
             let packet = Packet::parse(bytes, auth_code_bytes)?;
             let (signed_bytes, auth_code) = packet.signed_parts?;
@@ -154,6 +161,7 @@ impl<'a> LanSession<'a> {
             {
                 return None;
             }
+
             let message =
                 if packet.is_encrypted { keys.decrypt(packet.payload)? } else { packet.payload.to_vec() };
             let response = command_header.parse_response(&message);

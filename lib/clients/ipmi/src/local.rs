@@ -102,9 +102,11 @@ impl<'a> LocalDevice<'a> {
         let unavailable =
             |code, message: &str| Err(Error::new(code, FaultKind::Unavailable, message).into_fatal());
         self.request_count += 1;
+
         let id = c_long::try_from(self.request_count).unwrap_or_default();
         self.send(id, destination, netfn, command, data).map_err(device_error)?;
         let timeout_at = Instant::now() + self.options.response_timeout.max(MIN_RESPONSE_TIMEOUT);
+
         loop {
             if self.options.stop.is_requested() {
                 return unavailable("interrupted", "interrupted");
@@ -115,10 +117,12 @@ impl<'a> LocalDevice<'a> {
             if Instant::now() >= timeout_at {
                 return unavailable("timeout", "the driver does not answer");
             }
+
             if poll(&mut [PollFd::new(self.file.as_fd(), PollFlags::POLLIN)], STOP_POLL_INTERVAL_MS) != Ok(1)
             {
                 continue;
             }
+
             match self.receive(id) {
                 Ok(Some(response)) => {
                     let (code, data) =
@@ -147,6 +151,7 @@ impl<'a> LocalDevice<'a> {
         } else {
             Address { kind: SYSTEM_INTERFACE_ADDRESS, channel: BMC_CHANNEL, details: [lun, 0] }
         };
+
         let length = u16::try_from(data.len()).map_err(io::Error::other)?;
         let request = Request {
             address: &raw const address,
@@ -154,6 +159,7 @@ impl<'a> LocalDevice<'a> {
             id,
             message: Message { netfn, command, length, data: data.as_ptr().cast_mut() },
         };
+
         // SAFETY: the request points to `address` and `data`, which outlive the call. The driver only reads them.
         let status = unsafe { libc::ioctl(self.file.as_raw_fd(), SEND_COMMAND, &raw const request) };
         if status < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
@@ -170,10 +176,12 @@ impl<'a> LocalDevice<'a> {
             id: 0,
             message: Message { netfn: 0, command: 0, length: MAX_MESSAGE_BYTES, data: data.as_mut_ptr() },
         };
+
         // SAFETY: the driver writes at most the stated lengths to the two buffers, which outlive the call.
         if unsafe { libc::ioctl(self.file.as_raw_fd(), RECEIVE_TRUNCATED, &raw mut received) } < 0 {
             return Err(io::Error::last_os_error());
         }
+
         data.truncate(received.message.length.into());
         if received.kind != RESPONSE_TYPE || received.id != id {
             return Ok(None);

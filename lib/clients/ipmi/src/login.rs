@@ -43,6 +43,7 @@ pub(crate) fn log_in(
     for (payload_type, algorithm) in (0..).zip(cipher.algorithms()) {
         request.extend([payload_type, 0, 0, 8, algorithm, 0, 0, 0]);
     }
+
     let open_response = login_request(transport, tries, OPEN_SESSION, &request, cipher)?;
     let bmc_id: [u8; 4] = read_field(&open_response, 8)?;
     if [open_response.get(16), open_response.get(24), open_response.get(32)]
@@ -50,6 +51,7 @@ pub(crate) fn log_in(
     {
         return Err(unsupported_cipher_error(cipher));
     }
+
     // Abort a failed login explicitly, or it would occupy one of the BMC's few sessions.
     authenticate(transport, options, cipher, console_id, bmc_id).inspect_err(|_| {
         let _ = transport
@@ -71,6 +73,7 @@ fn authenticate(
         user_name,
     ]
     .concat();
+
     let console_id_bytes = console_id.to_le_bytes();
     let console_nonce: [u8; 16] = random_bytes();
     let request =
@@ -88,6 +91,7 @@ fn authenticate(
             }
             _ => error,
         })?;
+
     let bmc_nonce: [u8; 16] = read_field(&response, 8)?;
     let guid: [u8; 16] = read_field(&response, 24)?;
 
@@ -97,6 +101,7 @@ fn authenticate(
     if hmac::verify(&password_key, &signed_data, response.get(40..).unwrap_or_default()).is_err() {
         return Err(auth_error("wrong password"));
     }
+
     let proof = hmac::sign(&password_key, &[&bmc_nonce[..], &console_id_bytes, &role_and_name].concat());
     let request = [&[3, 0, 0, 0], &bmc_id[..], proof.as_ref()].concat();
     let response = login_request(transport, options.max_tries, RAKP_3, &request, cipher)?;
@@ -108,12 +113,14 @@ fn authenticate(
     );
     let sik = cipher.hmac_key(sik.as_ref());
     let proof = hmac::sign(&sik, &[&console_nonce[..], &bmc_id, &guid].concat());
+
     if response.get(8..) != Some(&proof.as_ref()[..cipher.auth_code_bytes()]) {
         let hint = "set --kg file:PATH to the controller's extra key (Kg), or leave it out if it has none";
         return Err(Error::new("auth", FaultKind::Invalid, "its extra key (Kg) differs")
             .into_fatal()
             .with_hint(hint));
     }
+
     Ok(Session {
         bmc_id: u32::from_le_bytes(bmc_id),
         console_id,
@@ -141,6 +148,7 @@ fn login_request(
             if is_match { Some(packet.payload.to_vec()) } else { None }
         },
     )?;
+
     match response.get(1) {
         Some(0) => Ok(response),
         Some(status) => Err(status_error(*status, cipher)),

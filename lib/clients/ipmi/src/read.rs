@@ -94,14 +94,17 @@ fn read_groups(bmc: &mut Bmc, options: &ReadOptions, report: &mut Report) -> Res
         collect_metrics(report, "chassis", chassis::read_status)?;
         collect_metrics(report, "event_log", sel::read_usage)?;
     }
+
     if is_requested(Group::Power) {
         collect_metrics(report, "dcmi", chassis::read_power)?;
     }
+
     let mut sensors = Vec::new();
     if is_requested(Group::Sensors) {
         sensors = list_sensors(bmc, report)?;
         sensor::read_all(bmc, &sensors, report)?;
     }
+
     if is_requested(Group::Logs) {
         let mut entries = Vec::new();
         let mut read_result = sel::read_entries(bmc, &mut report.sel_cursor, &mut entries);
@@ -112,6 +115,7 @@ fn read_groups(bmc: &mut Bmc, options: &ReadOptions, report: &mut Report) -> Res
         report.events = entries.iter().map(|entry| sel::to_hardware_event(entry, &sensors)).collect();
         report.tolerate("event_log", read_result)?;
     }
+
     Ok(())
 }
 

@@ -86,6 +86,7 @@ pub(crate) fn load_sensors(bmc: &mut Bmc, cache: &mut SdrCache) -> Result<(Vec<S
         sdr_info => (SDR_REPOSITORY, sdr_info?),
     };
     let cache_key = HEXLOWER.encode(&[device_id, sdr_info].concat());
+
     let mut read_error = None;
     if cache.key != cache_key {
         let mut records = Vec::new();
@@ -94,8 +95,10 @@ pub(crate) fn load_sensors(bmc: &mut Bmc, cache: &mut SdrCache) -> Result<(Vec<S
         // An incomplete list must not be reused by the next run.
         cache.key = if read_error.is_none() { cache_key } else { String::new() };
     }
+
     let mut seen_sensors = BTreeSet::new();
     let records = cache.records.iter().filter_map(|record| HEXLOWER.decode(record.as_bytes()).ok());
+
     // A sensor that is listed more than once is reported once.
     let sensors = records.flat_map(|record| Sensor::parse(&record));
     Ok((sensors.filter(|sensor| seen_sensors.insert((sensor.owner, sensor.number))).collect(), read_error))
@@ -117,6 +120,7 @@ fn read_records(bmc: &mut Bmc, commands: &SdrCommands, records: &mut Vec<Vec<u8>
         }
         record_id = next_record_id;
     }
+
     Ok(())
 }
 
@@ -147,15 +151,18 @@ impl RecordReader<'_> {
                 record.truncate(length);
                 return Ok((next_record_id, record));
             }
+
             let remaining_bytes = u8::try_from(length - record.len()).unwrap_or(u8::MAX);
             let read_bytes = if self.chunk_size_index == 0 {
                 CHUNK_SIZES[0]
             } else {
                 CHUNK_SIZES[self.chunk_size_index].min(remaining_bytes)
             };
+
             let offset =
                 u8::try_from(record.len()).map_err(|_| Error::protocol("a record of its list has no end"))?;
             let [r0, r1] = self.reservation;
+
             match bmc.request(
                 self.commands.netfn,
                 self.commands.get,
@@ -225,12 +232,14 @@ impl Sensor {
         let is_event_only = record_type == 3;
         let (sensor_type, event_type) =
             if is_event_only { (byte_at(10)?, byte_at(11)?) } else { (byte_at(12)?, byte_at(13)?) };
+
         let (sharing_offset, name_offset) = match record_type {
             1 => (None, 47),
             2 => (Some(23), 31),
             3 => (Some(12), 16),
             _ => return None,
         };
+
         let unit = if is_event_only { [0xc0, 0, 0] } else { [byte_at(20)?, byte_at(21)?, byte_at(22)?] };
         let conversion = (record_type == 1 && unit[0] >> 6 != 3).then(|| {
             let factors = record.get(24..)?.first_chunk()?;
@@ -249,6 +258,7 @@ impl Sensor {
             // An odd owner ID is system software, which cannot be queried.
             is_readable: !is_event_only && owner & 1 == 0,
         };
+
         let Some(sharing_offset) = sharing_offset else { return Some(vec![sensor]) };
         let sharing = byte_at(sharing_offset)?;
         let first_suffix = byte_at(sharing_offset + 1)? & 0x7f;
@@ -304,6 +314,7 @@ fn decode_id_string(type_length: u8, bytes: &[u8]) -> String {
         }
         _ => bytes.iter().map(|&byte| char::from(byte)).collect(),
     };
+
     // Bytes after a NUL are left over from a longer name.
     let id_string: String = letters
         .into_iter()

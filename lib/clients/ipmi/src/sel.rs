@@ -33,11 +33,13 @@ pub(crate) fn read_usage(bmc: &mut Bmc) -> Result<Vec<Metric>> {
     let [_, n0, n1, f0, f1, ..] = sel_info[..] else {
         return Err(Error::protocol("no information about its event log"));
     };
+
     let has_overflowed = sel_info.get(13).is_some_and(|flags| flags & 0x80 != 0);
     let (health, state) = if has_overflowed { (Health::Warning, "full") } else { (Health::Ok, "enabled") };
     let labels = || [("id", "event_log".to_owned()), ("name", "Event log".to_owned())];
     let count_from_bytes = |low, high| Some(f64::from(u16::from_le_bytes([low, high])));
     let health_labels = labels().into_iter().chain([("part", "event_log".to_owned())]);
+
     Ok(vec![
         Metric::new("event_log_entries", count_from_bytes(n0, n1), "", labels()),
         Metric::new("event_log_free_bytes", count_from_bytes(f0, f1), "bytes", labels()),
@@ -59,12 +61,14 @@ pub(crate) fn read_entries(bmc: &mut Bmc, cursor: &mut SelCursor, entries: &mut 
     {
         record_id = next_id;
     }
+
     let mut visited_ids = BTreeSet::new();
     let mut previous_entry = None;
     while record_id != LAST_RECORD_ID {
         if !visited_ids.insert(record_id) {
             return Err(Error::protocol("its event log repeats itself"));
         }
+
         let Some((next_id, bytes)) = get_entry(bmc, record_id)? else { break };
         if last_reported == Some(bytes) {
             // Some BMCs briefly fail to return an entry. It still exists, so the entries before it were
@@ -74,10 +78,12 @@ pub(crate) fn read_entries(bmc: &mut Bmc, cursor: &mut SelCursor, entries: &mut 
             // Some BMCs return their first entry twice.
             entries.push(SelEntry::parse(&bytes));
         }
+
         *cursor = SelCursor(HEXLOWER.encode(&bytes));
         record_id = next_id;
         previous_entry = Some(bytes);
     }
+
     Ok(())
 }
 
@@ -106,6 +112,7 @@ pub(crate) fn to_hardware_event(entry: &SelEntry, sensors: &[Sensor]) -> Hardwar
     };
     let Some(sensor) = sensors.iter().find(is_source) else { return record };
     record.part = Some(sensor.name.clone()).filter(|name| !name.is_empty()).or(record.part);
+
     // The upper bits of the first data byte specify whether the reading and the threshold follow.
     if let (1, Some(conversion)) =
         (event.event_type, sensor.conversion.filter(|conversion| !conversion.is_non_linear()))
@@ -118,11 +125,13 @@ pub(crate) fn to_hardware_event(entry: &SelEntry, sensors: &[Sensor]) -> Hardwar
         {
             record.message += &format!(", at {convert_reading} {}", unit.unit);
         }
+
         if let Some(limit) = convert_reading(data[2])
             && data[0] >> 4 & 3 == 1
         {
             record.message += &format!(", limit {limit}");
         }
     }
+
     record
 }

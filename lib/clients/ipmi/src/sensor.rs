@@ -44,6 +44,7 @@ pub(crate) fn read_all(bmc: &mut Bmc, sensors: &[Sensor], report: &mut Report) -
             }
         }
     }
+
     for (sensor, index) in threshold_sensors {
         match bmc.request_to(sensor.owner, NETFN_SENSOR, 0x27, &[sensor.number]) {
             Ok(response) => report.metrics[index].limits = parse_thresholds(sensor, &response),
@@ -70,6 +71,7 @@ fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
         }
         Err(error) => return Err(error),
     };
+
     let [raw_reading, flags, states @ ..] = &response[..] else {
         return Err(Error::protocol("no reading in its answer"));
     };
@@ -79,6 +81,7 @@ fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
     if flags & SCANNING_ENABLED == 0 {
         return Ok(vec![empty_metric(sensor, "disabled")]);
     }
+
     let states =
         states.iter().take(2).rev().fold(0, |mask, &raw_reading| mask << 8 | u16::from(raw_reading)) & 0x7fff;
     let Some(mut conversion) = sensor.conversion else { return Ok(vec![health_metric(sensor, states)]) };
@@ -89,6 +92,7 @@ fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
             *factor_bytes.ok_or_else(|| Error::protocol("no conversion factors in its answer"))?,
         );
     }
+
     let unit = metric_unit(sensor);
     let mut metric =
         value_metric(sensor, unit, conversion.convert(*raw_reading).map(|value| unit.convert(value)));
@@ -97,6 +101,7 @@ fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
         metric.health = Some(threshold_health(states));
         return Ok(vec![metric]);
     }
+
     // A power supply may report both its wattage and a state such as lost input.
     Ok(vec![metric, health_metric(sensor, states)])
 }
@@ -155,6 +160,7 @@ fn discrete_health(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
             lookup(&number).map_or_else(|| format!("state_{number}"), |state| state.name.to_owned())
         })
         .collect();
+
     let reports_presence =
         set_bits(sensor.state_mask).filter_map(|number| lookup(&number)).any(|state| state.name == "present");
     match &state_names[..] {
@@ -168,8 +174,10 @@ fn discrete_health(sensor: &Sensor, asserted: u16) -> (Option<Health>, String) {
         [] => return (None, "no_state".to_owned()),
         _ => {}
     }
+
     let healths: Vec<_> = set_bits(asserted).map(|number| lookup(&number)?.health).collect();
     let worst_health = healths.iter().copied().flatten().max().unwrap_or(Health::Ok);
+
     // An unknown state makes the health unknown, unless another state is already bad.
     ((worst_health > Health::Ok || !healths.contains(&None)).then_some(worst_health), state_names.join(","))
 }

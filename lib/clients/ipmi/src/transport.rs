@@ -54,6 +54,7 @@ impl<'a> Transport<'a> {
             socket.set_nonblocking(true)?;
             Ok(socket)
         };
+
         let socket = open_socket().map_err(|error| socket_error(&error))?;
         Ok(Self {
             options,
@@ -89,6 +90,7 @@ impl<'a> Transport<'a> {
                 _ => response_timeout,
             };
             let deadline = Instant::now() + timeout;
+
             while let Some(bytes) = self.receive(deadline)? {
                 if let Some(response) = parse_response(&bytes) {
                     self.consecutive_timeouts = 0;
@@ -100,6 +102,7 @@ impl<'a> Transport<'a> {
                 }
             }
         }
+
         self.consecutive_timeouts += 1;
         let message = format!("no answer after {tries} tries");
         let error = Error::new("timeout", FaultKind::Unavailable, message);
@@ -130,6 +133,7 @@ impl<'a> Transport<'a> {
             if !self.is_closing {
                 check_cancelled(self.options, now)?;
             }
+
             match self.socket.recv(&mut datagram) {
                 Ok(length) => {
                     datagram.truncate(length);
@@ -138,13 +142,16 @@ impl<'a> Transport<'a> {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => return Err(socket_error(&error)),
             }
+
             let time_left = deadline.saturating_duration_since(now);
             if time_left.is_zero() {
                 return Ok(None);
             }
+
             let time_left = PollTimeout::try_from(time_left.as_millis() + 1).unwrap_or(PollTimeout::MAX);
             let mut poll_fds = [&self.socket.as_fd(), &self.options.stop.as_fd()]
                 .map(|fd| PollFd::new(*fd, PollFlags::POLLIN));
+
             // The shutdown descriptor stays readable after a signal, so leave it out while closing.
             let poll_fds = if self.is_closing { &mut poll_fds[..1] } else { &mut poll_fds[..] };
             match poll(poll_fds, time_left) {
@@ -187,12 +194,14 @@ fn resolve(address: &str, options: &SessionOptions) -> Result<SocketAddr> {
     if let Ok(ip) = address.host.parse::<IpAddr>() {
         return Ok((ip, address.port).into());
     }
+
     let resolve_error = |message: String| Error::new("resolve", FaultKind::Unavailable, message).into_fatal();
     let (sender, receiver) = mpsc::channel();
     let spawn_result = thread::Builder::new().spawn(move || {
         let _ = sender.send(address.to_socket_addrs().map(|mut addresses| addresses.next()));
     });
     spawn_result.map_err(|error| resolve_error(error.to_string()))?;
+
     loop {
         check_cancelled(options, Instant::now())?;
         match receiver.recv_timeout(RESOLVE_POLL_INTERVAL) {

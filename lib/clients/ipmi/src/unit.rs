@@ -24,10 +24,12 @@ pub(crate) fn metric_unit(sensor: &Sensor) -> MetricUnit {
             metric("level_percent", "percent")
         };
     }
+
     // Rates and compound units have no metric name of their own.
     if flags & 0x3e != 0 || modifier_unit != 0 && flags & 0x06 != 0 {
         return metric("reading", "compound");
     }
+
     match base_unit {
         1 => metric("temperature_celsius", "celsius"),
         2 => {

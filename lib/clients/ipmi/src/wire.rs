@@ -107,6 +107,7 @@ impl<'a> Packet<'a> {
                     // next-header byte.
                     if end >= 12 + payload.len() + 2 { Some(body.split_at(end)) } else { None }
                 };
+
                 (payload_type & PAYLOAD_AUTHENTICATED == 0 || signed_parts.is_some()).then_some(Self {
                     payload_type: payload_type & 0x3f,
                     is_encrypted: payload_type & PAYLOAD_ENCRYPTED != 0,

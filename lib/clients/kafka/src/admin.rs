@@ -123,6 +123,7 @@ impl Admin {
             Some(Err(code)) => return Err(Error::from_code(code, name)),
             None => return Err(Error::Other("the brokers describe no topic".to_owned())),
         };
+
         let convert_entry = |entry: rdkafka::admin::ConfigEntry| {
             let source = match entry.source {
                 ConfigSource::DynamicTopic => ConfigOrigin::Topic,
@@ -175,6 +176,7 @@ impl Admin {
                 .add_partition_offset(&partition.topic, partition.partition, Offset::Offset(*offset))
                 .map_err(|error| Error::from_rdkafka(&error, &partition.topic))?;
         }
+
         let results = self.wait(self.client.delete_records(&partition_offsets, &self.options()), "")?;
         for element in &results.elements() {
             element.error().map_err(|error| Error::from_rdkafka(&error, element.topic()))?;

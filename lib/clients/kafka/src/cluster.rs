@@ -249,6 +249,7 @@ impl Cluster {
         if partitions.is_empty() {
             return Ok(BTreeMap::new());
         }
+
         let mut request_list = TopicPartitionList::with_capacity(partitions.len());
         for partition in partitions {
             self.explain_result(
@@ -256,6 +257,7 @@ impl Cluster {
                 &partition.topic,
             )?;
         }
+
         retry_without_leader(self.connection.request_timeout(), || {
             let offsets_result = self.list_offsets_once(&request_list, &partitions[0].topic);
             match offsets_result {
@@ -334,6 +336,7 @@ impl Cluster {
         if let Some(group) = group.filter(|group| group.state != "Dead") {
             return Ok(group);
         }
+
         // Kafka 4 also reports groups of the new protocol (KIP-848) as dead when they are described through
         // the old API. Its group list contains only groups that exist.
         let listed_group = self.groups()?.into_iter().find(|group| group.name == name);
@@ -369,6 +372,7 @@ pub(crate) fn create_consumer(
         .set("enable.auto.offset.store", "false")
         .set("enable.partition.eof", "true")
         .set("auto.offset.reset", "error");
+
     for (name, value) in [
         // The prefetch queue is bounded in bytes; for small messages librdkafka uses several times that much
         // memory. With a full queue, the next fetch is not delayed by a whole second.
@@ -388,6 +392,7 @@ pub(crate) fn create_consumer(
             config.set(name, value);
         }
     }
+
     if let Some(group) = group {
         config.set("group.id", group);
     }
@@ -461,6 +466,7 @@ fn drain_and_explain(client: &BaseConsumer<Diagnostics>, error: Error) -> Error 
     let is_unexplained = |error: &Error| {
         matches!(error, Error::Network(_) | Error::Timeout) && !client.context().has_failure()
     };
+
     loop {
         match client.poll(Duration::ZERO) {
             Some(Err(KafkaError::MessageConsumption(code))) => {
@@ -491,6 +497,7 @@ pub(crate) fn retry_without_coordinator<T>(
             || matches!(Error::from_code(code, ""), Error::NoLeader(_))
     };
     let mut retry = retry_for(connection.request_timeout());
+
     loop {
         match request() {
             // The timeout shrinks on a stop request.
@@ -513,10 +520,12 @@ pub(crate) fn fetch_committed(
     if partitions.is_empty() {
         return Ok(BTreeMap::new());
     }
+
     let mut request_list = TopicPartitionList::with_capacity(partitions.len());
     for partition in partitions {
         request_list.add_partition(&partition.topic, partition.partition);
     }
+
     let convert_error = |error: &KafkaError, topic: &str| explain(Error::from_rdkafka(error, topic));
     let request = || {
         let response_list = client.committed_offsets(request_list.clone(), connection.request_timeout())?;
@@ -527,6 +536,7 @@ pub(crate) fn fetch_committed(
             _ => Ok(response_list),
         }
     };
+
     let response_list = retry_without_coordinator(connection, request)
         .map_err(|error| convert_error(&error, &partitions[0].topic))?;
     let mut offsets = BTreeMap::new();
@@ -541,6 +551,7 @@ pub(crate) fn fetch_committed(
             );
         }
     }
+
     Ok(offsets)
 }
 

@@ -69,6 +69,7 @@ impl Connection {
         let secrets = BTreeMap::new();
         let timeout = Duration::from_secs(30);
         let should_stop = Arc::new(|| process::requested_reason().is_some());
+
         Self {
             brokers: brokers.join(","),
             settings,
@@ -158,6 +159,7 @@ impl Connection {
             if line.is_empty() || line.starts_with('#') {
                 continue;
             }
+
             let line_error = |message: &str| Error::Invalid(format!("line {}: {message}", number + 1));
             let (name, value) = line.split_once('=').ok_or_else(|| line_error("not name=value"))?;
             let name = name.trim();
@@ -168,6 +170,7 @@ impl Connection {
             })?;
             self.secrets.insert(login::canonical_name(name).to_owned(), value.to_owned());
         }
+
         Ok(self)
     }
 
@@ -217,6 +220,7 @@ impl Connection {
             // Reconnects to a restarted broker within a second.
             .set("reconnect.backoff.max.ms", "1000")
             .set_log_level(rdkafka::config::RDKafkaLogLevel::Info);
+
         for (name, value) in self.settings.iter().chain(&self.secrets) {
             if !login::is_login_setting(name) {
                 config.set(name, value);
@@ -250,6 +254,7 @@ fn validate_setting(name: &str, value: &str) -> Result<()> {
     if login::is_login_setting(login::canonical_name(name)) {
         return Ok(());
     }
+
     if ["sasl.oauthbearer.assertion.", "sasl.oauthbearer.metadata."]
         .iter()
         .any(|prefix| name.starts_with(prefix))
@@ -258,6 +263,7 @@ fn validate_setting(name: &str, value: &str) -> Result<()> {
             "{name} is not supported: OIDC works with a client ID and secret"
         )));
     }
+
     match ClientConfig::new().set(name, value).create_native_config() {
         Ok(_) => Ok(()),
         Err(rdkafka::error::KafkaError::ClientConfig(kind, ..)) => {
@@ -302,6 +308,7 @@ mod tests {
         assert_eq!(error_for("linger.mss", "7"), "no setting named linger.mss");
         assert_eq!(error_for("linger.ms", "soon"), "linger.ms does not accept this value");
         assert!(error_for("sasl.password", "hunter2").starts_with("sasl.password is a secret: "));
+
         let passphrase = "sasl.oauthbearer.assertion.private.key.passphrase";
         assert!(error_for(passphrase, "hunter2").contains(" is a secret: "));
         for reserved in ["acks", "auto.offset.reset", "partitioner"] {

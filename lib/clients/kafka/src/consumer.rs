@@ -140,6 +140,7 @@ impl Consumer {
             .zip(FetchQueue::new(native_client))
             .ok_or_else(|| Error::Other("librdkafka has no queue".to_owned()))?;
         let connection = connection.clone();
+
         let has_fetched_metadata = Cell::new(false);
         Ok(Self {
             fetch_queue: RefCell::new(fetch_queue),
@@ -199,6 +200,7 @@ impl Consumer {
                     // librdkafka looks up a coordinator even for the placeholder group.
                     return Ok(Event::Idle);
                 }
+
                 diagnostics.record_error(code, &text);
                 if let Some(error) = diagnostics.auth_error() {
                     return Err(error);
@@ -210,6 +212,7 @@ impl Consumer {
                         error => error,
                     });
                 }
+
                 match Error::from_code(code, &text) {
                     Error::NoSuchTopic(_) => Err(Error::NoSuchTopic(topic_from_error(&text))),
                     Error::Auth(_) if code == Code::Authentication && diagnostics.record_lapse(&text) => {
@@ -276,6 +279,7 @@ impl Consumer {
         // The partitions are revoked first; only then does librdkafka send the request to leave.
         let deadline = Instant::now() + Duration::from_secs(2);
         let mut is_unassigned = false;
+
         while Instant::now() < deadline {
             match self.queue.poll(Duration::from_millis(if is_unassigned { 50 } else { 200 })) {
                 Some(QueueEvent::Revoke(_)) => is_unassigned = self.unassign().is_ok(),
@@ -397,6 +401,7 @@ mod tests {
         assert!(
             matches!(next_rebalance(&consumer), Event::Assigned(partitions) if partitions == [TopicPartition::new("V", 0)])
         );
+
         let offsets = BTreeMap::from([(TopicPartition::new("V", 0), 0)]);
         consumer.assign(&offsets).unwrap();
         let unknown_member_code = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNKNOWN_MEMBER_ID;
@@ -425,6 +430,7 @@ mod tests {
             [RDKafkaRespErr::RD_KAFKA_RESP_ERR_COORDINATOR_LOAD_IN_PROGRESS; 4],
         ];
         brokers.request_errors(RDKafkaApiKey::OffsetCommit, errors.as_flattened());
+
         consumer.commit(&committed_at(7)).unwrap();
         brokers.request_errors(RDKafkaApiKey::OffsetFetch, errors.as_flattened());
         assert_eq!(consumer.committed(std::slice::from_ref(&partition)), Ok(committed_at(7)));
@@ -445,8 +451,10 @@ mod tests {
                 .send(&OutgoingMessage { topic: "V", value: Some(b"x"), ..OutgoingMessage::default() })
                 .unwrap();
         }
+
         producer.flush().unwrap();
         let consumer = Consumer::assigned(&connection, None, Isolation::Committed, &BTreeMap::new()).unwrap();
+
         // The first two assignments end in the middle of a batch.
         for (start, end) in [(0, 10), (500, 510), (5, 1001)] {
             consumer.assign(&BTreeMap::from([(TopicPartition::new("V", 0), start)])).unwrap();

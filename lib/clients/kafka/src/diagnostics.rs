@@ -39,11 +39,13 @@ impl Diagnostics {
             self.state().last_failure = Some(simplify_reason(rejection));
             return true;
         }
+
         let Some(login) = &self.login else { return false };
         if let Some(failure) = login.lapse() {
             self.state().last_failure = Some(failure.message);
             return true;
         }
+
         // As a token nears its expiry, the client authenticates ever more often. A broker allows that once a
         // second, and then closes the connection.
         rejection.contains("not valid in current SASL state")
@@ -75,6 +77,7 @@ impl Diagnostics {
         {
             return Error::Login(failure);
         }
+
         let state = self.state();
         match (error, &state.last_failure) {
             (Error::Network(_) | Error::Timeout, Some(cause)) if state.is_auth_failure => {
@@ -114,12 +117,14 @@ impl Diagnostics {
         {
             return;
         }
+
         let mut state = self.state();
         match code {
             Code::Authentication | Code::SaslAuthenticationFailed => state.is_auth_failure = true,
             Code::SSL => state.is_auth_failure |= is_tls_rejection(reason),
             _ => {}
         }
+
         // A bare error code is less informative than a failure recorded earlier.
         let is_bare_code = code == Code::AllBrokersDown || reason == code.to_string();
         if !is_bare_code || state.last_failure.is_none() {
@@ -145,17 +150,20 @@ fn is_interrupted_sasl_handshake(message: &str) -> bool {
 fn simplify_reason(reason: &str) -> String {
     let reason = reason.trim();
     let reason = reason.rsplit_once("]: ").map_or(reason, |(_, rest)| rest);
+
     // librdkafka has this hint too, but misses the case: it searches its format string instead of the
     // formatted text.
     if reason.contains("Disconnected") && reason.contains("in state APIVERSION_QUERY") {
         return "the broker closes the connection at once: it is down behind a balancer, or it may require TLS or a password, see security.protocol"
             .to_owned();
     }
+
     // librdkafka's wording depends on whether it was reading or writing.
     if reason.contains("Disconnected") && reason.contains("in state SSL_HANDSHAKE") {
         return "TLS handshake: the broker closes the connection: it is down behind a balancer, or it may not use TLS on this port, see security.protocol"
             .to_owned();
     }
+
     let reason = reason.split_once(" (after ").map_or(reason, |(text, _)| text);
     if let Some((_, rest)) = reason.split_once("SSL handshake failed: ") {
         // OpenSSL's error number and library name do not help the user.
@@ -167,6 +175,7 @@ fn simplify_reason(reason: &str) -> String {
         let address = address.split_once('#').map_or(address, |(_, address)| address);
         return format!("{address}: {}", cause.to_lowercase());
     }
+
     reason.split_once("/bootstrap: ").map_or(reason, |(_, rest)| rest).to_owned()
 }
 
@@ -209,6 +218,7 @@ mod tests {
             ),
             "SASL authentication error: no"
         );
+
         let disconnect_message = "[thrd:x]: x/bootstrap: Disconnected: connection closed by peer: receive 0 after POLLIN (after 1ms in state APIVERSION_QUERY)";
         assert!(simplify_reason(disconnect_message).contains("may require TLS"));
         for text in [
@@ -241,12 +251,14 @@ mod tests {
             Code::BrokerTransportFailure,
             "Connect to ipv4#127.0.0.1:1 failed: Connection refused",
         );
+
         let code = Code::BrokerTransportFailure;
         diagnostics.record_error(code, &code.to_string());
         let expected = Error::Network("127.0.0.1:1: connection refused".into());
         assert_eq!(diagnostics.explain(Error::Timeout), expected);
         diagnostics.record_error(Code::Authentication, "wrong password");
         assert_eq!(diagnostics.explain(Error::Timeout), Error::Auth("wrong password".into()));
+
         let diagnostics = Diagnostics::default();
         diagnostics.record_log(
             "FAIL",

@@ -256,11 +256,13 @@ mod tests {
         let transport_error = Error::from_code(Code::BrokerTransportFailure, "V");
         assert_eq!((transport_error.kind(), transport_error.code()), (FaultKind::Unavailable, "network"));
         assert_eq!(transport_error.to_string(), "broker transport failure");
+
         let removed_broker_error = Error::from_code(Code::DestroyBroker, "V");
         assert_eq!(
             (removed_broker_error.kind(), removed_broker_error.code()),
             (FaultKind::Unavailable, "no_leader")
         );
+
         let new_epoch = Error::from_code(Code::FencedLeaderEpoch, "V");
         assert_eq!((new_epoch.kind(), new_epoch.code()), (FaultKind::Unavailable, "no_leader"));
         let missing_topic_error = Error::from_code(Code::UnknownTopicOrPartition, "V");

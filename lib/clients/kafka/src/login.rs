@@ -63,6 +63,7 @@ pub(crate) fn log_in(
         && !is_set_to("enable.sasl.oauthbearer.unsecure.jwt", "true");
     let uses_sasl =
         is_set_to("security.protocol", "SASL_SSL") || is_set_to("security.protocol", "SASL_PLAINTEXT");
+
     let is_used = |name: &str| match name {
         CA_LOCATION | PROXY => is_oidc || is_msk,
         METHOD => is_oidc || is_set_to(METHOD, "default"),
@@ -71,6 +72,7 @@ pub(crate) fn log_in(
     if let Some(name) = settings.keys().find(|name| !is_used(name)) {
         return Err(invalid(format!("{name} needs sasl.mechanism=OAUTHBEARER")));
     }
+
     if uses_sasl
         && !cfg!(feature = "kerberos")
         && setting("sasl.mechanism").is_none_or(|name| name == "GSSAPI")
@@ -83,6 +85,7 @@ pub(crate) fn log_in(
             failure.hint("set sasl.mechanism, or build with --features kafka/kerberos"),
         ));
     }
+
     if is_msk && !is_set_to("security.protocol", "SASL_SSL") {
         return Err(invalid("AWS_MSK_IAM needs security.protocol=SASL_SSL".to_owned()));
     }
@@ -92,6 +95,7 @@ pub(crate) fn log_in(
     if !is_msk && !is_oidc {
         return Ok(None);
     }
+
     let proxy = match setting(PROXY) {
         None => environment.proxy,
         Some("none") => Proxy::Direct,
@@ -101,9 +105,11 @@ pub(crate) fn log_in(
     if let Some(path) = setting(CA_LOCATION).filter(|path| *path != "probe") {
         http.trust = read_trust(path.as_ref(), CA_LOCATION)?;
     }
+
     if is_msk {
         return log_in_to_msk(brokers, http, timeout, environment.variables).map(Some);
     }
+
     let endpoint = oidc::TokenEndpoint::new(settings, &http)?;
     let extensions = parse_extensions(setting(EXTENSIONS).unwrap_or_default())?;
     Login::start(move || endpoint.request_token(), extensions, timeout).map(Some)
@@ -142,6 +148,7 @@ fn log_in_to_msk(
     if let (Trust::System, Some(path)) = (&http.trust, config.ca_bundle()) {
         http.trust = read_trust(&path, "AWS_CA_BUNDLE")?;
     }
+
     // A token is valid only in the region of the cluster, whatever the caller's is.
     let region = match brokers.split(',').find_map(aws::msk_region) {
         Some(region) => Some(region),
@@ -195,6 +202,7 @@ mod tests {
             let error = log_in(lines).unwrap_err().to_string();
             assert!(error.starts_with(expected), "{lines}: {error}");
         }
+
         assert!(log_in(&format!("{bearer} enable.sasl.oauthbearer.unsecure.jwt=true")).is_ok());
         assert!(
             log_in("security.protocol=SASL_SSL sasl.mechanism=PLAIN sasl.oauthbearer.method=default").is_ok()

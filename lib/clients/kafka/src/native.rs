@@ -37,9 +37,11 @@ impl<'a> Iterator for Headers<'a> {
         if self.header_list.is_null() {
             return None;
         }
+
         let mut name = ptr::null();
         let mut value = ptr::null();
         let mut size = 0;
+
         // SAFETY: the headers live for 'a; librdkafka returns an error for an index past the last one.
         unsafe {
             let status = c::rd_kafka_header_get_all(
@@ -52,6 +54,7 @@ impl<'a> Iterator for Headers<'a> {
             if status != NO_ERROR {
                 return None;
             }
+
             self.index += 1;
             let value = if value.is_null() {
                 None
@@ -193,6 +196,7 @@ impl Queue {
             let event = c::rd_kafka_queue_poll(self.0.ptr(), timeout_ms);
             let event = OwnedEvent(Owned::new(event, c::rd_kafka_event_destroy)?);
             let ptr = event.0.ptr();
+
             Some(match c::rd_kafka_event_type(ptr) {
                 c::RD_KAFKA_EVENT_FETCH => {
                     match NonNull::new(c::rd_kafka_event_message_next(ptr).cast_mut()) {
@@ -328,6 +332,7 @@ impl TopicHandle {
         };
         let (key, key_len) = raw_parts(key);
         let (value, value_len) = raw_parts(value);
+
         // SAFETY: each argument has the type that its tag requires. Data that is not copied outlives the
         // call, and librdkafka takes ownership of the headers on success.
         unsafe {
@@ -344,6 +349,7 @@ impl TopicHandle {
                     length,
                 );
             }
+
             let status = c::rd_kafka_producev(
                 client.ptr(),
                 c::rd_kafka_vtype_t::RD_KAFKA_VTYPE_RKT,
@@ -364,6 +370,7 @@ impl TopicHandle {
                 header_list,
                 c::rd_kafka_vtype_t::RD_KAFKA_VTYPE_END,
             );
+
             if status == NO_ERROR {
                 return Ok(());
             }
@@ -401,6 +408,7 @@ pub(crate) fn set_token(
     let mut extension_pointers: Vec<_> = extensions.iter().map(|text| text.as_ptr()).collect();
     let expiry_ms = expires_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis();
     let mut error_buffer = [0; 256];
+
     // SAFETY: the client is alive, the call is thread-safe, and it copies all strings.
     let status = unsafe {
         c::rd_kafka_oauthbearer_set_token(
@@ -454,6 +462,7 @@ pub(crate) fn alter_topic(
     };
     let out_of_memory = || Error::Other("librdkafka has no memory".to_owned());
     let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
+
     // SAFETY: every pointer comes from librdkafka in this function and is freed
     // after its last use; strings are copied by the calls that take them.
     unsafe {
@@ -476,6 +485,7 @@ pub(crate) fn alter_topic(
                 operation,
                 value,
             );
+
             if let Some(error) = Owned::new(error, c::rd_kafka_error_destroy) {
                 return Err(Error::Invalid(format!(
                     "{setting}: {}",
@@ -483,6 +493,7 @@ pub(crate) fn alter_topic(
                 )));
             }
         }
+
         let options = c::rd_kafka_AdminOptions_new(
             client.ptr(),
             c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_INCREMENTALALTERCONFIGS,
@@ -495,6 +506,7 @@ pub(crate) fn alter_topic(
             error_buffer.as_mut_ptr(),
             error_buffer.len(),
         );
+
         let queue = Owned::new(c::rd_kafka_queue_new(client.ptr()), c::rd_kafka_queue_destroy)
             .ok_or_else(out_of_memory)?;
         let mut topics = [topic.ptr()];
@@ -505,12 +517,14 @@ pub(crate) fn alter_topic(
             options.ptr(),
             queue.ptr(),
         );
+
         let event = c::rd_kafka_queue_poll(queue.ptr(), timeout_ms.saturating_add(1000));
         let event = Owned::new(event, c::rd_kafka_event_destroy).ok_or(Error::Timeout)?;
         let code = c::rd_kafka_event_error(event.ptr());
         if code != NO_ERROR {
             return Err(error_with_message(code, c::rd_kafka_event_error_string(event.ptr()), name));
         }
+
         let alter_result = c::rd_kafka_event_IncrementalAlterConfigs_result(event.ptr());
         let mut resource_count = 0;
         let resources =
@@ -526,6 +540,7 @@ pub(crate) fn alter_topic(
                 ));
             }
         }
+
         Ok(())
     }
 }
@@ -541,6 +556,7 @@ pub(crate) fn topic_id(
     let c_name = CString::new(name).map_err(|_| Error::Invalid("a zero byte in a name".to_owned()))?;
     let out_of_memory = || Error::Other("librdkafka has no memory".to_owned());
     let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
+
     // SAFETY: every pointer comes from librdkafka in this function and is freed after its last use;
     // the description and its ID belong to the event.
     unsafe {
@@ -557,6 +573,7 @@ pub(crate) fn topic_id(
             error_buffer.as_mut_ptr(),
             error_buffer.len(),
         );
+
         if let Some(broker) = broker {
             c::rd_kafka_AdminOptions_set_broker(
                 options.ptr(),
@@ -565,21 +582,25 @@ pub(crate) fn topic_id(
                 error_buffer.len(),
             );
         }
+
         let queue = Owned::new(c::rd_kafka_queue_new(client.ptr()), c::rd_kafka_queue_destroy)
             .ok_or_else(out_of_memory)?;
         c::rd_kafka_DescribeTopics(client.ptr(), topics.ptr(), options.ptr(), queue.ptr());
+
         let event = c::rd_kafka_queue_poll(queue.ptr(), timeout_ms.saturating_add(1000));
         let event = Owned::new(event, c::rd_kafka_event_destroy).ok_or(Error::Timeout)?;
         let code = c::rd_kafka_event_error(event.ptr());
         if code != NO_ERROR {
             return Err(error_with_message(code, c::rd_kafka_event_error_string(event.ptr()), name));
         }
+
         let describe_result = c::rd_kafka_event_DescribeTopics_result(event.ptr());
         let mut topic_count = 0;
         let descriptions = c::rd_kafka_DescribeTopics_result_topics(describe_result, &raw mut topic_count);
         if topic_count == 0 {
             return Err(Error::NoSuchTopic(name.to_owned()));
         }
+
         let error = c::rd_kafka_TopicDescription_error(*descriptions);
         if !error.is_null() && c::rd_kafka_error_code(error) != NO_ERROR {
             return Err(error_with_message(
@@ -588,6 +609,7 @@ pub(crate) fn topic_id(
                 name,
             ));
         }
+
         let topic_uuid = c::rd_kafka_TopicDescription_topic_id(*descriptions);
         let high_bits = c::rd_kafka_Uuid_most_significant_bits(topic_uuid);
         let low_bits = c::rd_kafka_Uuid_least_significant_bits(topic_uuid);

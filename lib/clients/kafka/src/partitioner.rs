@@ -46,6 +46,7 @@ impl fmt::Display for Partitioner {
 fn murmur2(key: &[u8]) -> u32 {
     const SEED: u32 = 0x9747_b28c;
     const MULTIPLIER: u32 = 0x5bd1_e995;
+
     let mut hash = SEED ^ u32::try_from(key.len()).unwrap_or(u32::MAX);
     let (words, tail) = key.as_chunks();
     for word in words {
@@ -56,6 +57,7 @@ fn murmur2(key: &[u8]) -> u32 {
         let word = tail.iter().rev().fold(0, |word, byte| (word << 8) | u32::from(*byte));
         hash = (hash ^ word).wrapping_mul(MULTIPLIER);
     }
+
     hash = (hash ^ (hash >> 13)).wrapping_mul(MULTIPLIER);
     hash ^ (hash >> 15)
 }
@@ -167,10 +169,12 @@ impl Connection {
             if sample.is_expired {
                 return Ok(KeyPlacement::Expired);
             }
+
             if sample.detector.placements.is_empty() {
                 break;
             }
         }
+
         Ok(KeyPlacement::Any)
     }
 
@@ -217,6 +221,7 @@ impl Connection {
                 _ => {}
             }
         }
+
         Ok(KeySample { detector, is_timed_out: !unread.is_empty(), is_expired })
     }
 }
@@ -257,6 +262,7 @@ mod tests {
             }
             detector.detected()
         };
+
         let like_java = |key: &[u8]| Partitioner::Murmur2.partition(key, 4);
         assert_eq!(detect(20, &like_java), Some(Partitioner::Murmur2));
         assert_eq!(detect(3, &like_java), None);

@@ -158,6 +158,7 @@ impl Producer {
             .set("enable.idempotence", "true")
             .set("partitioner", partitioner)
             .set("message.max.bytes", (max_message_bytes + 1024).to_string());
+
         for (name, value) in [
             // An idempotent producer has one batch per partition in flight. So batches are as large as
             // brokers accept, and the next messages go to another partition.
@@ -170,6 +171,7 @@ impl Producer {
                 config.set(name, value);
             }
         }
+
         // librdkafka busy-loops on one CPU while batches wait behind one in flight. So the queue holds no
         // more batches than can be in flight.
         if config.get("queue.buffering.max.kbytes").is_none() {
@@ -179,11 +181,13 @@ impl Producer {
         if let Some(id) = transactional_id {
             config.set("transactional.id", id);
         }
+
         let (client, registration) = connection
             .create_client::<BaseProducer<Diagnostics>>(&config, |client| client.client().native_client())?;
         let queue = Queue::main(client.client().native_client())
             .ok_or_else(|| Error::Other("librdkafka has no queue".to_owned()))?;
         let connection = connection.clone();
+
         Ok(Self {
             topic_handles: RefCell::default(),
             queue,
@@ -218,6 +222,7 @@ impl Producer {
         let Some(entry) = metadata.topics().iter().find(|entry| entry.name() == topic) else {
             return Err(Error::NoSuchTopic(topic.to_owned()));
         };
+
         match entry.error() {
             Some(code) => Err(Error::from_code(code.into(), topic)),
             None => Ok(entry.partitions().len()),
@@ -240,12 +245,14 @@ impl Producer {
                 .ok_or_else(|| Error::Invalid(format!("{} is not a valid topic name", message.topic)))?;
             handles.insert(message.topic.to_owned(), handle);
         }
+
         let Some(handle) = handles.get(message.topic) else { return Ok(()) };
         let mut last_progress_at = None;
         loop {
             let partition = message.partition.unwrap_or(-1);
             let time_ms = message.time_ms.unwrap_or(0);
             let headers = message.headers.iter().copied();
+
             match handle.send(client, partition, message.key, message.value, time_ms, headers) {
                 Ok(()) => break,
                 Err(code) if Code::from(code) == Code::QueueFull => {
@@ -263,6 +270,7 @@ impl Producer {
                 Err(code) => return Err(self.error_from_code(code.into(), message.topic)),
             }
         }
+
         if self.needs_probe.take() {
             self.probe.replace(Some(Probe {
                 topic: message.topic.to_owned(),
@@ -271,6 +279,7 @@ impl Producer {
                 value: message.value.map(<[u8]>::to_vec),
             }));
         }
+
         self.sent_count.set(self.sent_count.get() + 1);
         // Drain the delivery reports periodically.
         if self.sent_count.get().is_multiple_of(4096) { self.check_deliveries() } else { Ok(()) }
@@ -333,6 +342,7 @@ impl Producer {
                 return Ok(None);
             }
         }
+
         match &*self.delivery_error.borrow() {
             Some(error) => Err(self.explain(error.clone())),
             None => Ok(Some(has_reports)),
@@ -365,6 +375,7 @@ impl Producer {
                 self.record_deliveries(&reports);
             }
         }
+
         self.delivery_error
             .borrow_mut()
             .get_or_insert_with(|| self.abortable_error().unwrap_or_else(|| self.error_from_code(effect, "")))
@@ -464,6 +475,7 @@ impl Producer {
         thread::spawn(move || {
             let _ = sender.send(client.send_offsets_to_transaction(&offsets, &group.0, timeout));
         });
+
         let open_for = self.txn_started_at.get().map_or_default(|started_at| started_at.elapsed());
         let time_left = transaction_timeout(&self.connection).saturating_sub(open_for + PROBE_TIME);
         let max_wait = time_left.clamp(MIN_COORDINATOR_TIMEOUT, COORDINATOR_TIMEOUT).min(timeout);
@@ -556,14 +568,17 @@ impl Producer {
         if !self.in_transaction() {
             return Ok(());
         }
+
         let started_at = Instant::now();
         self.drain_in_flight(self.connection.request_timeout() / 2);
+
         // The abort blocks until the delivery reports are read.
         let discard_reports = || while self.queue.poll(Duration::ZERO).is_some() {};
         let abort_result = self.call_in_thread(BaseProducer::abort_transaction, started_at, discard_reports);
         discard_reports();
         self.delivery_error.borrow_mut().take();
         self.delivered_offsets.replace(self.delivered_before_txn.take());
+
         let abort_result = abort_result.and_then(|abort_result| self.convert_txn_result(abort_result));
         self.txn_started_at.set(None);
         abort_result
@@ -589,6 +604,7 @@ impl Producer {
             drop(client);
             sender.send(call_result)
         });
+
         loop {
             match receiver.recv_timeout(Duration::from_millis(10)) {
                 Ok(call_result) => return Ok(call_result),

@@ -19,6 +19,7 @@ pub(crate) fn inline(config: &ClientConfig) -> Result<ClientConfig> {
     if !config.get("security.protocol").is_some_and(|protocol| protocol.to_lowercase().ends_with("ssl")) {
         return Ok(inlined);
     }
+
     // librdkafka has its own rules for a file beside a text.
     let file = |location: &str| {
         let has_text = config.get(&location.replace("location", "pem")).is_some();
@@ -30,6 +31,7 @@ pub(crate) fn inline(config: &ClientConfig) -> Result<ClientConfig> {
     if let Some(path) = file(CA) {
         replace(CA, Bundle::read(path).map_err(|error| failure(CA, &error))?.to_pem());
     }
+
     if let (Some(path), Some(key_path), None) = (file(CERTIFICATE), file(KEY), config.get("ssl.key.password"))
     {
         let bundle = Bundle::read(path).map_err(|error| failure(CERTIFICATE, &error))?;

@@ -151,6 +151,7 @@ impl Client {
             } else {
                 format!("&continue={}", percent_encode(&continue_token, ""))
             };
+
             let selectors = if query.is_empty() { String::new() } else { format!("&{query}") };
             let page: ListPage<T> =
                 self.get(&format!("{path}?limit={PAGE_SIZE}{selectors}{continue_param}"), deadline)?;
@@ -160,6 +161,7 @@ impl Client {
                 return Ok(());
             }
         }
+
         Err(http_client::Error::InvalidBody("a list without end".to_owned()).into())
     }
 
@@ -318,6 +320,7 @@ fn api_error(response: Response) -> Error {
     } else {
         api_status.message
     };
+
     // Only the cause names the budget.
     let mut causes = api_status.details.iter().flat_map(|details| &details.causes);
     let budget_cause = causes.find(|cause| cause.reason == "DisruptionBudget");
@@ -326,6 +329,7 @@ fn api_error(response: Response) -> Error {
     let message = message.chars().filter(|c| !c.is_control()).take(1000).collect();
     let is_blocked_by_budget = budget_cause.is_some();
     let retry_seconds = api_status.details.map(|details| details.retry_after_seconds).filter(|&n| n > 0);
+
     Error::Api {
         status,
         reason: api_status.reason,

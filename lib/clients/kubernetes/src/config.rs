@@ -127,6 +127,7 @@ impl Config {
             None => problems.check(&owner, identity(user)),
         };
         let token = token(user);
+
         // As in client-go, credentials in the file take precedence over a plugin.
         let has_credentials = identity.is_some() || token.is_some();
         let login = problems.check(&owner, Login::new(context, overrides, has_credentials)).map(Arc::new);
@@ -136,6 +137,7 @@ impl Config {
         if !problems.0.is_empty() {
             return Err(Error::Config(problems.0));
         }
+
         let options =
             Options { trust, identity, token, proxy, headers: impersonation(user), ..Options::default() };
         let config = Self { url: server.clone(), server, options, login, cert_expires_at };
@@ -157,6 +159,7 @@ impl Config {
         } else {
             self.options.server_name = Some(name.to_owned());
         }
+
         self
     }
 
@@ -259,6 +262,7 @@ fn identity(user: &AuthInfo) -> Checked<(Option<Identity>, Option<SystemTime>)> 
         user.client_certificate_data.as_deref(),
         user.client_certificate.as_deref(),
     )?;
+
     let key_data = user.client_key_data.as_ref().map(ExposeSecret::expose_secret);
     match (certificate, load_pem("client-key", key_data, user.client_key.as_deref())?) {
         (Some(certificate), Some(key)) => {
@@ -346,6 +350,7 @@ mod tests {
             BASE64.encode(certificate.as_bytes()),
             BASE64.encode(key.as_bytes())
         );
+
         let ca = format!("{SERVER}, certificate-authority-data: {}", BASE64.encode(certificate.as_bytes()));
         let config = parse_config(&ca, &user).unwrap();
         assert_eq!((config.server(), config.host().as_str()), ("https://10.0.0.10:6443", "10.0.0.10"));
@@ -359,6 +364,7 @@ mod tests {
         let (certificate, key) = certificate_and_key();
         std::fs::write(dir.path().join("c.pem"), certificate).unwrap();
         std::fs::write(dir.path().join("k.pem"), key).unwrap();
+
         let path = dir.path().join("admin.conf");
         let kubeconfig_text = kubeconfig(
             &format!("{SERVER}, certificate-authority: c.pem"),

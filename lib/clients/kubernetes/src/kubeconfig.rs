@@ -31,6 +31,7 @@ pub(crate) fn load(paths: &[PathBuf], context: Option<&str>) -> Result<Context> 
         user_files.extend(kubeconfig.auth_infos.iter().map(|user| (user.name.clone(), path)));
         merged = merged.merge(kubeconfig).map_err(|error| Error::config(error.to_string()))?;
     }
+
     let context = select(merged, context)?;
     let user_file = user_files.into_iter().find(|(name, _)| *name == context.user_name);
     Ok(Context { user_file: user_file.map(|(_, path)| path.clone()), ..context })
@@ -58,16 +59,19 @@ pub(crate) fn parse(text: &str, dir: &Path) -> Result<Kubeconfig> {
             (Ok(_), None) => Error::config("not a kubeconfig"),
         }
     })?;
+
     // kubectl writes an empty name, which must not hide that of a later file.
     kubeconfig.current_context.take_if(|name| name.is_empty());
     kubeconfig.kind = None;
     kubeconfig.api_version = None;
+
     let resolve = |path: &mut Option<String>| {
         *path = path.take().filter(|path| !path.is_empty()).map(|path| dir.join(path).display().to_string());
     };
     for cluster in kubeconfig.clusters.iter_mut().filter_map(|entry| entry.cluster.as_mut()) {
         resolve(&mut cluster.certificate_authority);
     }
+
     for user in kubeconfig.auth_infos.iter_mut().filter_map(|entry| entry.auth_info.as_mut()) {
         [&mut user.client_certificate, &mut user.client_key, &mut user.token_file]
             .into_iter()
@@ -79,6 +83,7 @@ pub(crate) fn parse(text: &str, dir: &Path) -> Result<Kubeconfig> {
             resolve(&mut exec.command);
         }
     }
+
     Ok(kubeconfig)
 }
 
@@ -91,6 +96,7 @@ pub(crate) fn select(kubeconfig: Kubeconfig, context: Option<&str>) -> Result<Co
     let Some(name) = context.or(kubeconfig.current_context.as_deref()) else {
         return Err(Error::config(format!("no current-context; {choices}")));
     };
+
     let context = kubeconfig.contexts.iter().find(|entry| entry.name == name);
     let Some(context) = context.and_then(|entry| entry.context.clone()) else {
         return Err(Error::config(format!("no context `{name}`; {choices}")));
@@ -99,6 +105,7 @@ pub(crate) fn select(kubeconfig: Kubeconfig, context: Option<&str>) -> Result<Co
     let Some(cluster) = cluster.and_then(|entry| entry.cluster) else {
         return Err(Error::config(format!("no cluster `{}`", context.cluster)));
     };
+
     let user_name = context.user.unwrap_or_default();
     let user = match kubeconfig.auth_infos.into_iter().find(|entry| entry.name == user_name) {
         Some(entry) => entry.auth_info.unwrap_or_default(),

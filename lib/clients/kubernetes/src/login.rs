@@ -86,9 +86,11 @@ impl Login {
             thread::spawn(move || serve(method, &receiver));
             sender
         });
+
         let (reply, response) = mpsc::channel();
         // If the thread has ended, the reply's channel is closed too.
         let _ = requests.send(Request { rejected_generation, deadline, reply });
+
         loop {
             let time_left = deadline.saturating_duration_since(Instant::now());
             match response.recv_timeout(time_left.min(STOP_POLL_INTERVAL)) {

@@ -608,6 +608,7 @@ mod tests {
         };
         assert!(node("True").is_ready() && !node("True").is_unreachable());
         assert!(!node("False").is_ready() && !node("False").is_unreachable());
+
         assert!(node("Unknown").is_unreachable() && Node::default().is_unreachable());
         assert_eq!(
             node("True").internal_ips().collect::<Vec<_>>(),

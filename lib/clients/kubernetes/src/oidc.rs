@@ -107,6 +107,7 @@ impl Provider {
                 return Ok(());
             }
         }
+
         let response = self.request_tokens(deadline)?;
         let is_rotated = !["", self.setting(REFRESH_TOKEN)].contains(&response.refresh_token.as_str());
         let previous = self.settings.clone();
@@ -140,6 +141,7 @@ impl Provider {
                 false,
             ));
         }
+
         let to_error = |error: http_client::Error| {
             Error::login(format!("asking {issuer}: {error}"), error.kind() == FaultKind::Unavailable)
         };
@@ -148,17 +150,20 @@ impl Provider {
             .get(&format!("{issuer}/.well-known/openid-configuration"), deadline)
             .and_then(|response| response.error_for_status()?.json(MAX_RESPONSE_BYTES))
             .map_err(to_error)?;
+
         if ![issuer, &discovery.token_endpoint].iter().all(|url| url.starts_with("https://")) {
             return Err(Error::login(
                 format!("{issuer} would get the refresh-token unencrypted; use https"),
                 false,
             ));
         }
+
         let [token, id, secret] =
             [REFRESH_TOKEN, "client-id", "client-secret"].map(|key| percent_encode(self.setting(key), ""));
         let request = Request::new("POST", &discovery.token_endpoint)
             .header("content-type", "application/x-www-form-urlencoded");
         let grant = format!("grant_type=refresh_token&refresh_token={token}");
+
         // Providers accept the client's secret in the header or in the form (RFC 6749, section 2.3.1).
         let requests = if secret.is_empty() {
             vec![request.body(format!("{grant}&client_id={id}"))]
@@ -166,6 +171,7 @@ impl Provider {
             let in_form = request.clone().body(format!("{grant}&client_id={id}&client_secret={secret}"));
             vec![request.header("authorization", &basic_auth(&id, &secret)).body(grant), in_form]
         };
+
         let mut refusal = String::new();
         for request in requests {
             let response = client.send(&request, deadline).map_err(to_error)?;
@@ -181,6 +187,7 @@ impl Provider {
             }
             refusal = format!("status {status} {}", tokens.error.escape_debug());
         }
+
         Err(Error::login(
             format!("{issuer} returned no id-token ({}); log in again", refusal.trim_end()),
             false,
@@ -195,11 +202,13 @@ impl Provider {
                 text = replace_value(&text, key, old, self.setting(key));
             }
         }
+
         let edited =
             kubeconfig::parse(&text, Path::new("")).ok().and_then(|kubeconfig| self.settings_in(kubeconfig));
         if edited.as_ref().and_then(|edited| edited.get(REFRESH_TOKEN)) != self.settings.get(REFRESH_TOKEN) {
             return Err(format!("{} does not have it on the line of its key", path.display()));
         }
+
         files::Attributes::from_path(path)
             .and_then(|attributes| files::replace(path, text.as_bytes(), &attributes))
             .map_err(|error| error.to_string())

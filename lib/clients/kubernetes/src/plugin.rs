@@ -41,6 +41,7 @@ impl Plugin {
         if exec.command.as_deref().is_none_or(str::is_empty) {
             return Err("exec: command: missing".into());
         }
+
         if !is_interactive {
             if exec.interactive_mode == Some(ExecInteractiveMode::Always) {
                 return Err(
@@ -50,6 +51,7 @@ impl Plugin {
             // Otherwise the plugin inherits standard input, and could consume the command's records.
             exec.interactive_mode = Some(ExecInteractiveMode::Never);
         }
+
         if exec.provide_cluster_info {
             exec.cluster =
                 Some(cluster.try_into().map_err(|error| format!("exec: provideClusterInfo: {error}"))?);
@@ -95,6 +97,7 @@ impl Plugin {
                 header_service(&layer),
             ));
         }
+
         // kube-rs hands out a certificate only inside a TLS configuration, for which it runs the plugin again.
         config.root_cert = Some(Vec::new());
         let key = config.rustls_client_config()?.client_auth_cert_resolver.resolve(&[], &[]);

@@ -53,6 +53,7 @@ impl PodSpec {
                 running = total;
             }
         }
+
         peak
     }
 }

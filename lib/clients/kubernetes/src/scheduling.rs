@@ -23,6 +23,7 @@ impl Requirement {
         let is_listed = value.is_some_and(|value| self.values.contains(value));
         let number = |text: Option<&String>| text?.parse::<i64>().ok();
         let numbers = || number(value).zip(number(self.values.first()));
+
         match self.operator.as_str() {
             "In" => is_listed,
             "NotIn" => !is_listed,
@@ -185,6 +186,7 @@ impl PersistentVolume {
         let mut terms = affinity.required.as_ref()?.node_selector_terms.iter();
         let is_local =
             terms.all(|term| term.match_expressions.iter().chain(&term.match_fields).any(names_node));
+
         if is_local && affinity.allows(node) && self.status.phase == "Bound" {
             self.spec.claim_ref.as_ref()
         } else {
@@ -296,6 +298,7 @@ mod tests {
             allows(json!({"tolerations": [{"operator": "Exists"}], "affinity": {"nodeAffinity": {
                 "requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}}}))
         };
+
         assert!(!allows(json!({})));
         assert!(allows(
             json!({"tolerations": [{"key": "team", "value": "a"}], "nodeSelector": {"disk": "ssd"}})
@@ -303,6 +306,7 @@ mod tests {
         assert!(!allows(json!({"tolerations": [{"key": "team", "value": "b"}]})));
         assert!(!allows(json!({"tolerations": [{"operator": "Exists", "effect": "NoExecute"}]})));
         assert!(!allows(json!({"tolerations": [{"operator": "Exists"}], "nodeSelector": {"disk": "hdd"}})));
+
         let other_node =
             json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["w2"]}]});
         let large = json!({"matchExpressions": [{"key": "cores", "operator": "Gt", "values": ["4"]},

@@ -43,6 +43,7 @@ fn mock_server(responses: Vec<(u16, &'static str, Value)>) -> (Client, Requests)
             .unwrap();
         }
     });
+
     let kubeconfig_text = format!(
         "current-context: c\ncontexts: [{{name: c, context: {{cluster: c}}}}]\nclusters: [{{name: c, cluster: {{server: '{url}'}}}}]\n"
     );
@@ -53,6 +54,7 @@ fn read_request(connection: &TcpStream) -> (String, Value) {
     let mut reader = BufReader::new(connection);
     let mut request_line = String::new();
     reader.read_line(&mut request_line).unwrap();
+
     let mut length = 0;
     loop {
         let mut line = String::new();
@@ -64,6 +66,7 @@ fn read_request(connection: &TcpStream) -> (String, Value) {
             length = value.trim().parse().unwrap();
         }
     }
+
     let mut body = vec![0; length];
     reader.read_exact(&mut body).unwrap();
     let method_and_path: Vec<_> = request_line.split(' ').take(2).collect();
@@ -117,10 +120,12 @@ fn does_not_retry_an_eviction_blocked_by_a_budget() {
     let mut body =
         status("TooManyRequests", "Cannot evict pod as it would violate the pod's disruption budget.");
     body["details"] = json!({"retryAfterSeconds": 10, "causes": [{"reason": "DisruptionBudget"}]});
+
     let (client, requests) = mock_server(vec![(429, "", body)]);
     let error = client.evict(&pod(), Some(5), deadline()).unwrap_err();
     assert_eq!((error.code(), error.kind()), ("budget", FaultKind::Unavailable));
     assert!(matches!(error, Error::Api { retry_after: Some(wait), .. } if wait == Duration::from_secs(10)));
+
     let (line, body) = requests.recv().unwrap();
     assert_eq!(line, "POST /api/v1/namespaces/n/pods/p/eviction");
     assert_eq!(body["deleteOptions"]["preconditions"]["uid"], "17");

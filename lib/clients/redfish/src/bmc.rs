@@ -147,6 +147,7 @@ impl<'a> Bmc<'a> {
                 ..Session::default()
             },
         );
+
         Self {
             options,
             stoppable_client: options.client.with_stop(&options.stop),
@@ -167,6 +168,7 @@ impl<'a> Bmc<'a> {
             bmc.get(ROOT_PATH).map_err(explain_root_error)?;
             return Ok(bmc);
         }
+
         // The service root should need no login, and links to the session collection.
         let root = match bmc.get(ROOT_PATH) {
             Err(error) if options.credentials.is_some() && matches!(error.code, "auth" | "forbidden") => {
@@ -175,9 +177,11 @@ impl<'a> Bmc<'a> {
             }
             result => result.map_err(explain_root_error)?,
         };
+
         if options.credentials.is_none() {
             return Ok(bmc);
         }
+
         if options.auth == Auth::Basic {
             bmc.lock_session().is_basic = true;
         } else {
@@ -189,6 +193,7 @@ impl<'a> Bmc<'a> {
                 linked_sessions_path.map(str::to_owned).or(default_sessions_path);
             bmc.log_in_or_fall_back()?;
         }
+
         Ok(bmc)
     }
 
@@ -231,6 +236,7 @@ impl<'a> Bmc<'a> {
                 result => return result.map(drop),
             }
         }
+
         *self.lock_session() =
             Session { collection_path: Some(SESSIONS_PATH.to_owned()), ..Session::default() };
         match self.log_in() {
@@ -257,6 +263,7 @@ impl<'a> Bmc<'a> {
         let Some(collection_path) = self.lock_session().collection_path.clone() else {
             return Err(Error::new("absent", FaultKind::Invalid, "it gives no address for sessions"));
         };
+
         let (user, password) =
             self.options.credentials.as_ref().expect("a session is only created with credentials");
         let login_body = json!({"UserName": user, "Password": password}).to_string();
@@ -268,6 +275,7 @@ impl<'a> Bmc<'a> {
                 _ => error_for_status(response),
             }
         })?;
+
         let token = response.header("x-auth-token").map(str::to_owned);
         let session_path = response.header("location").map(|location| location_path(location).to_owned());
         let mut session = self.lock_session();
@@ -276,6 +284,7 @@ impl<'a> Bmc<'a> {
             resource_path(&body).map(str::to_owned)
         });
         session.token = token;
+
         if session.token.is_none() {
             return Err(Error::new("protocol", FaultKind::Invalid, "it started a session without a token"));
         }
@@ -327,6 +336,7 @@ impl<'a> Bmc<'a> {
                     .map_err(|error| self.transport_error(&error))?;
                 return parse_body(&body);
             }
+
             let location = response
                 .header("location")
                 .map(location_path)
@@ -334,6 +344,7 @@ impl<'a> Bmc<'a> {
                 .unwrap_or_default();
             request = Request::get(&format!("{}{location}", self.url)).header("accept", "application/json");
         }
+
         Err(Error::new("protocol", FaultKind::Invalid, "it redirects too often"))
     }
 
@@ -356,6 +367,7 @@ impl<'a> Bmc<'a> {
         if let Some(etag) = etag {
             request = request.header("if-match", etag);
         }
+
         let response = self.send(&self.authenticated(request))?;
         let status = response.status();
         let etag = response.header("etag").map(str::to_owned);
@@ -397,6 +409,7 @@ impl Source for Bmc<'_> {
         let fetch_result = self.with_retries(|| self.fetch(path));
         let mut session = self.lock_session();
         let error_code = fetch_result.as_ref().err().map(|error| error.code);
+
         // Some BMCs respond to an unknown token with 403.
         let is_forbidden = error_code == Some("forbidden") && session.is_unconfirmed;
         let has_expired = (error_code == Some("auth") || is_forbidden) && session.token.is_some();
@@ -406,6 +419,7 @@ impl Source for Bmc<'_> {
             session.is_unconfirmed &= fetch_result.is_err() || ROOT_PATH.starts_with(path);
             return fetch_result;
         }
+
         // The session has expired: log in again and repeat the request.
         session.was_just_renewed = true;
         session.is_unconfirmed = false;
@@ -454,6 +468,7 @@ fn error_for_status(response: Response) -> Result<Response> {
         500.. => ("status", FaultKind::Unavailable),
         _ => ("status", FaultKind::Invalid),
     };
+
     let message = response
         .error_for_status()
         .err()

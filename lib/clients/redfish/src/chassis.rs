@@ -35,6 +35,7 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
     if walk.options.groups.iter().all(|group| matches!(group, Group::Logs | Group::Telemetry)) {
         return;
     }
+
     for chassis in walk.members(root, "Chassis") {
         let id = resource_path(&chassis).map_or("", last_segment).to_owned();
         let mut chassis_metrics = ChassisMetrics::default();
@@ -45,6 +46,7 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
                 }
             }
         }
+
         if wants_thermal {
             collect_thermal_subsystem(walk, &chassis, &mut chassis_metrics);
             collect_legacy_thermal(walk, &chassis, &mut chassis_metrics);
@@ -55,6 +57,7 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
         if walk.wants(Group::System) {
             chassis_metrics.metrics.extend(health_metric(&chassis, "chassis"));
         }
+
         // iLO lists its temperatures again under `Sensors`, without type or unit.
         let typed_metrics = chassis_metrics.metrics.iter().filter(|metric| metric.name == TEMPERATURE_METRIC);
         let temperatures: BTreeSet<_> = typed_metrics.map(|metric| metric.labels["name"].clone()).collect();
@@ -78,6 +81,7 @@ pub(crate) fn health_metric(resource: &Value, kind: &str) -> Option<Metric> {
     if status.health.is_none() && status.is_active() {
         return None;
     }
+
     let mut metric = build_metric(resource, "part_health", &Value::Null, resource_path(resource)?);
     // An unplugged power supply is offline and critical, which counts. An empty slot may also report
     // critical, which does not.
@@ -126,10 +130,12 @@ fn collect_thermal_subsystem(walk: &mut Walk, chassis: &Value, chassis_metrics: 
             }
             _ => {}
         }
+
         if !speed["SpeedRPM"].is_null() {
             chassis_metrics.metrics.push(build_metric(&fan, "fan_speed_rpm", &speed["SpeedRPM"], &sensor_id));
         }
     }
+
     if !chassis_metrics.has_any(&[TEMPERATURE_METRIC]) {
         let metrics = walk.follow(&subsystem, "ThermalMetrics").unwrap_or_default();
         for entry in array_items(&metrics["TemperatureReadingsCelsius"]) {
@@ -147,6 +153,7 @@ fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, chassis_metrics: &mu
     if has_fans && has_temperatures {
         return;
     }
+
     let Some(thermal) = walk.follow(chassis, "Thermal") else { return };
     if !has_temperatures {
         for (id, entry) in items_with_ids(&thermal, "Temperatures") {
@@ -158,6 +165,7 @@ fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, chassis_metrics: &mu
             ));
         }
     }
+
     if !has_fans {
         // Fans without a unit are judged together, so that one that has stopped keeps its metric.
         let is_rpm_by_value = array_items(&thermal["Fans"]).iter().any(|fan| {
@@ -179,6 +187,7 @@ fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, chassis_metrics: &mu
             ));
         }
     }
+
     chassis_metrics.metrics.extend(redundancy_metrics(&thermal));
 }
 
@@ -192,12 +201,14 @@ fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut Chassis
     for (name, kind) in [("PowerSupplies", "power_supply"), ("Batteries", "battery")] {
         chassis_metrics.metrics.extend(health_metrics(&walk.members(&subsystem, name), kind));
     }
+
     let is_supply = |metric: &Metric| metric.labels.get("part").is_some_and(|kind| kind == "power_supply");
     let has_power = chassis_metrics.has_any(&["power_watts"]);
     let has_supplies = chassis_metrics.metrics.iter().any(is_supply);
     if has_power && has_supplies {
         return;
     }
+
     let Some(power) = walk.follow(chassis, "Power") else { return };
     if !has_power {
         for (id, control) in items_with_ids(&power, "PowerControl") {
@@ -205,6 +216,7 @@ fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut Chassis
             chassis_metrics
                 .push(Metric { health: metric.health.filter(|_| !is_unused_control(&metric)), ..metric });
         }
+
         for (id, voltage) in items_with_ids(&power, "Voltages") {
             chassis_metrics.push(legacy_sensor_metric(
                 voltage,
@@ -214,11 +226,13 @@ fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut Chassis
             ));
         }
     }
+
     if !has_supplies {
         let supplies: Vec<_> =
             items_with_ids(&power, "PowerSupplies").map(|(id, supply)| with_id(supply, &id)).collect();
         chassis_metrics.metrics.extend(health_metrics(&supplies, "power_supply"));
     }
+
     for (id, supply) in items_with_ids(&power, "PowerSupplies") {
         let power_fields = ["PowerOutputWatts", "LastPowerOutputWatts", "PowerInputWatts"];
         for (name, readings) in [("power_watts", &power_fields[..]), ("voltage_volts", &["LineInputVoltage"])]
@@ -229,6 +243,7 @@ fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut Chassis
             }
         }
     }
+
     chassis_metrics.metrics.extend(redundancy_metrics(&power));
 }
 

@@ -18,6 +18,7 @@ pub fn collect(source: &dyn Source, options: &CollectOptions) -> Report {
     chassis::collect(&mut walk, &root);
     systems::collect(&mut walk, &root);
     sweep::collect(&mut walk);
+
     telemetry::collect(&mut walk, &root);
     log::collect(&mut walk, &root);
     let mut report = walk.report;

@@ -156,6 +156,7 @@ impl Discovery {
             }
             _ => return,
         };
+
         let own_path =
             resource_path(value).filter(|path| field.is_empty() || Some(*path) != location.split('#').next());
         let is_resource = ["Id", "Status", "Members"].iter().any(|name| fields.contains_key(*name));
@@ -164,9 +165,11 @@ impl Discovery {
             Some(path) if !is_resource && !field.is_empty() => self.add_link(path, kind),
             _ => {}
         }
+
         if is_link(value) {
             return;
         }
+
         let id = own_path.unwrap_or(location);
         self.add_candidates(fields, id, field);
         for (name, child) in fields.iter().filter(|(_, child)| child.is_object() || child.is_array()) {
@@ -180,6 +183,7 @@ impl Discovery {
             };
             self.visit(child, &format!("{id}{}{name}", separator(id)), name, kind);
         }
+
         if let Some(next_page) = value["Members@odata.nextLink"].as_str()
             && is_followed(id)
         {
@@ -207,6 +211,7 @@ impl Discovery {
         {
             return;
         }
+
         let mut part = fields.clone();
         part.extend(vendor_status.map(|status| ("Status".to_owned(), status)));
         part.shift_remove("Members");
@@ -215,11 +220,13 @@ impl Discovery {
             let index = last_segment(id).parse::<usize>().map_or_default(|index| format!(" {index}"));
             part.insert("Name".into(), format!("{field}{index}").into());
         }
+
         let part = Value::Object(part);
         let kind = part_kind(&part, id, field);
         let health = health_metric(&part, &kind)
             .filter(|metric| metric.health.is_some() && !is_unused_control(metric));
         let metrics = health.into_iter().chain(info_metric(&part, id, &kind));
+
         for metric in metrics.chain(drive::wear_metrics(&part)).chain(excerpt::metrics(&part, id)) {
             let key = (metric.labels["id"].clone(), metric.name.clone(), metric.labels["name"].clone());
             let worst = self.candidates.entry(key).or_insert_with(|| metric.clone());
@@ -238,6 +245,7 @@ fn part_kind(part: &Value, id: &str, field: &str) -> String {
     if kind.ends_with("redundancy") {
         return "redundancy".to_owned();
     }
+
     match kind.as_str() {
         "power_supplies" => "power_supply".to_owned(),
         "assemblies" => "assembly".to_owned(),

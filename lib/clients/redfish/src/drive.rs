@@ -23,6 +23,7 @@ pub(crate) fn wear_metrics(drive: &Value) -> Vec<Metric> {
         let life_left = if is_meaningful { life_left } else { &Value::from(-1) };
         metrics.push(metric_with_unit(drive, "drive_life_left_percent", life_left, "percent", id));
     }
+
     if let Some(is_failing) = drive["FailurePredicted"].as_bool() {
         metrics.push(metric_with_unit(
             drive,

@@ -23,6 +23,7 @@ pub(crate) fn is_fatal(error: &Error) -> bool {
         "deadline",
         "interrupted",
     ];
+
     FATAL_CODES.contains(&error.code)
 }
 
@@ -36,6 +37,7 @@ pub(crate) fn check_error_body(body: Value) -> Result<Value> {
     if !body["error"].is_object() || resource_path(&body).is_some() {
         return Ok(body);
     }
+
     let error = &body["error"];
     let id = error["@Message.ExtendedInfo"][0]["MessageId"].as_str().or(error["code"].as_str());
     Err(match id.and_then(|id| id.rsplit('.').next()) {

@@ -30,6 +30,7 @@ pub(crate) fn metrics(resource: &Value, id: &str) -> Vec<Metric> {
         let Some((_, name)) = METRICS_BY_SUFFIX.iter().find(|(suffix, _)| field.ends_with(suffix)) else {
             continue;
         };
+
         let items = array_items(value).iter().enumerate().map(|(index, item)| (format!("/{index}"), item));
         for (index, excerpt) in
             items.chain([(String::new(), value)]).filter(|(_, item)| !item["Reading"].is_null())
@@ -41,5 +42,6 @@ pub(crate) fn metrics(resource: &Value, id: &str) -> Vec<Metric> {
             metrics.push(build_metric(&sensor, name, &excerpt["Reading"], id));
         }
     }
+
     metrics
 }

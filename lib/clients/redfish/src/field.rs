@@ -49,6 +49,7 @@ pub(crate) fn snake_case(text: &str) -> String {
             }
             continue;
         }
+
         let previous_letter = index.checked_sub(1).map(|index| letters[index]);
         let starts_word = letter.is_uppercase()
             && previous_letter.is_some_and(|previous_letter| {
@@ -60,8 +61,10 @@ pub(crate) fn snake_case(text: &str) -> String {
         if starts_word && !out.ends_with('_') {
             out.push('_');
         }
+
         out.extend(letter.to_lowercase());
     }
+
     out.trim_end_matches('_').to_owned()
 }
 
@@ -77,6 +80,7 @@ impl Status {
         let status = &resource["Status"];
         // Use the worse of the resource's own health and the rollup of its subcomponents.
         let health = ["Health", "HealthRollup", "HealthRollUp"].iter().map(|name| &status[name]);
+
         // A leak detector has its finding in a field of its own.
         let health = health.chain([&resource["DetectorState"]]).filter_map(parse_status_health);
         // Dell lists sensors for hardware that is not installed, with a null state and no value.
@@ -118,6 +122,7 @@ fn parse_status_health(value: &Value) -> Option<Health> {
         "disabled",
         "informational",
     ];
+
     let letters: String = value.as_str()?.chars().filter(char::is_ascii_alphabetic).collect();
     parse_health(value).or_else(|| {
         if NO_HEALTH.contains(&&*letters.to_ascii_lowercase()) { None } else { Some(Health::Warning) }
@@ -152,6 +157,7 @@ mod tests {
             Status::from_resource(&json!({})).is_active(),
             "a resource without a status counts as active"
         );
+
         assert_eq!(
             Status::from_resource(&json!({"Status": {"State": null}})).state.as_deref(),
             Some("unknown")

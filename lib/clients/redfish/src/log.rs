@@ -17,6 +17,7 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
             }
         }
     }
+
     // Keep the previous state of any log that could not be read.
     for (log, seen) in &walk.options.seen_entries {
         walk.report.seen_entries.entry(log.clone()).or_insert_with(|| seen.clone());
@@ -28,6 +29,7 @@ fn collect_entries(walk: &mut Walk, service: &Value) {
     if walk.report.seen_entries.contains_key(&log_path) {
         return; // Systems and managers may share one.
     }
+
     let missed_before = walk.report.missed.len();
     // A controller that is starting answers 404 for a while: that is not a cleared log.
     let Some(first_page) = walk.follow_expanded(service, "Entries", 1) else { return };
@@ -35,10 +37,12 @@ fn collect_entries(walk: &mut Walk, service: &Value) {
     if walk.report.fatal_error.is_some() || walk.report.missed.len() > missed_before && entries.is_empty() {
         return;
     }
+
     entries.sort_by_cached_key(|entry| {
         let numeric_id = text_field(entry, "Id").and_then(|id| id.parse::<u64>().ok());
         (text_field(entry, "Created").map(str::to_owned), numeric_id)
     });
+
     let previous_keys = walk.options.seen_entries.get(&log_path);
     let has_hashes = previous_keys.is_some_and(|keys| keys.iter().any(|key| !key.contains(' ')));
     let mut seen_keys = SeenEntries::new();
@@ -56,6 +60,7 @@ fn collect_entries(walk: &mut Walk, service: &Value) {
         }
         seen_keys.extend([entry_key, entry_hash]);
     }
+
     // Entries that could not be read this time must not look new next time.
     if walk.report.missed.len() > missed_before {
         seen_keys.extend(previous_keys.into_iter().flatten().cloned());

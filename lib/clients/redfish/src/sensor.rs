@@ -65,6 +65,7 @@ fn name_and_unit(reading_type: Option<&str>, unit: Option<&str>) -> (String, Opt
 pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Option<Metric> {
     let reading_type = text_field(resource, "ReadingType");
     let unit = text_field(resource, "ReadingUnits");
+
     // Lenovo lists flags such as "OverTemp" with a type, an empty unit and the reading 0.
     let is_flag = unit.is_none()
         && resource["ReadingUnits"].is_string()
@@ -72,6 +73,7 @@ pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Option<Metric> {
     if is_flag {
         return health_metric(resource, "sensor");
     }
+
     let prefixed_unit = PREFIXED_UNITS.iter().find(|entry| Some(entry.0) == unit);
     let (name, unit) = name_and_unit(reading_type, prefixed_unit.map(|entry| entry.1).or(unit));
     let scale = |number: f64| match prefixed_unit {
@@ -86,6 +88,7 @@ pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Option<Metric> {
                 parse_number(&threshold["Reading"]).filter(|_| threshold["Activation"] != "Disabled")
             })
             .map(|limit| limit.filter(|limit| !is_placeholder(&name, *limit)).map(scale));
+
     let metric = build_metric(resource, &name, &resource["Reading"], id);
     Some(Metric {
         unit,
@@ -120,6 +123,7 @@ pub(crate) fn build_metric(resource: &Value, name: &str, reading: &Value, id: &s
     let status = Status::from_resource(resource);
     let number = parse_number(reading);
     let value = number.filter(|number| status.is_active() && !is_placeholder(name, *number));
+
     // Without a value, only a sensor that calls itself enabled has failed to read.
     let is_unmeasured = value.is_none() && status.is_active() && (number.is_some() || status.state.is_none());
     let unit = READING_TYPES.iter().find(|entry| entry.2 == name).map(|entry| entry.3);
@@ -132,6 +136,7 @@ pub(crate) fn build_metric(resource: &Value, name: &str, reading: &Value, id: &s
         health: status.health,
         ..Metric::default()
     };
+
     metric.labels.insert("id".into(), id.to_owned());
     let display_name = ["Name", "FanName", "DeviceName", "MemberId", "Id"]
         .iter()

@@ -19,6 +19,7 @@ pub(crate) fn collect(walk: &mut Walk, system: &Value, reported_serials: &BTreeS
             controllers.extend(walk.members(links(&storage), "ArrayControllers"));
         }
     }
+
     for controller in &controllers {
         if text_field(controller, "SerialNumber").is_some_and(|serial| reported_serials.contains(serial)) {
             let parts =
@@ -28,14 +29,17 @@ pub(crate) fn collect(walk: &mut Walk, system: &Value, reported_serials: &BTreeS
                 .extend(parts.into_iter().filter_map(resource_path).map(str::to_owned));
             continue;
         }
+
         let name = text_field(controller, "Model").unwrap_or("Array controller").to_owned();
         walk.report
             .metrics
             .extend(health_metric(&with_fields(controller, json!({"Name": name})), "storage_controller"));
+
         let drives = walk.members(links(controller), "PhysicalDrives");
         let drives: Vec<_> =
             drives.iter().map(|drive| with_fields(drive, standard_drive_fields(drive))).collect();
         walk.report.metrics.extend(drive::metrics(&drives));
+
         for logical_drive in walk.members(links(controller), "LogicalDrives") {
             let name = text_field(&logical_drive, "LogicalDriveName")
                 .map_or_else(|| display_name("Logical drive", &logical_drive, "Id"), str::to_owned);
@@ -44,6 +48,7 @@ pub(crate) fn collect(walk: &mut Walk, system: &Value, reported_serials: &BTreeS
                 .extend(health_metric(&with_fields(&logical_drive, json!({"Name": name})), "volume"));
         }
     }
+
     !controllers.is_empty()
 }
 
@@ -121,6 +126,7 @@ mod tests {
         for (path, resource) in tree.as_object_mut().unwrap() {
             resource["@odata.id"] = json!(format!("{path}/"));
         }
+
         MockBmc(tree)
     }
 

@@ -21,6 +21,7 @@ pub(crate) fn collect(walk: &mut Walk) {
     walk.notes_denials = true;
     follow_links(walk);
     walk.notes_denials = false;
+
     if let Some(error) =
         walk.report.fatal_error.as_mut().filter(|error| !had_failed && error.code == "deadline")
     {
@@ -41,6 +42,7 @@ fn follow_links(walk: &mut Walk) {
                 &format!("it has more than {MAX_RESOURCES} resources"),
             );
         }
+
         // Collections come first, since their expansion may include the other resources.
         let (collections, resources): (Vec<_>, Vec<_>) = links.into_iter().partition(|(path, kind)| {
             *kind == LinkKind::Child && (last_segment(path).ends_with('s') || path.ends_with("Inventory"))
@@ -50,6 +52,7 @@ fn follow_links(walk: &mut Walk) {
                 walk.get_expanded(&path, 1);
             }
         }
+
         for batch in resources.chunks(BATCH_SIZE) {
             fetch_batch(walk, batch);
         }
@@ -61,6 +64,7 @@ fn fetch_batch(walk: &mut Walk, links: &[(String, LinkKind)]) {
     let links: Vec<_> = links.iter().filter(|(path, _)| is_due(path)).collect();
     let paths: Vec<_> = links.iter().map(|(path, _)| path.as_str()).collect();
     let is_refusal = |error: &Error| error.kind == FaultKind::Invalid && !is_fatal(error);
+
     for ((path, kind), result) in links.iter().zip(walk.get_all(&paths)) {
         match kind {
             LinkKind::Optional if result.as_ref().is_err_and(is_refusal) => walk.discovery.mark_visited(path),
@@ -104,10 +108,12 @@ fn add_unreported(walk: &mut Walk) {
     let mut candidates: Vec<_> = std::mem::take(&mut walk.discovery.candidates).into_values().collect();
     candidates.retain(|metric| is_wanted(walk, metric));
     candidates.sort_by_key(|metric| is_legacy(&metric.labels["id"]));
+
     let mut reported = ReportedIndex::default();
     for metric in &walk.report.metrics {
         reported.insert(metric);
     }
+
     for mut metric in candidates {
         let id = &metric.labels["id"];
         let is_duplicate = walk.discovery.duplicate_subtrees.iter().any(|path| id.starts_with(path));
@@ -141,6 +147,7 @@ impl ReportedIndex {
         if metric.name == PART_INFO {
             return;
         }
+
         let by_id = self.verdict_by_id.entry(id.clone()).or_default();
         *by_id = metric.verdict().max(*by_id);
         if let Some(key) = twin_key(metric) {

@@ -13,6 +13,7 @@ use crate::{drive, smart_storage};
 
 pub(crate) fn collect(walk: &mut Walk, root: &Value) {
     use Group::{Devices, Inventory, Memory, Network, Processors, Storage, System};
+
     if [System, Storage, Memory, Processors, Network, Devices, Inventory]
         .into_iter()
         .any(|group| walk.wants(group))
@@ -29,12 +30,14 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
                     walk.report.metrics.extend(health_metrics(&members, kind));
                 }
             }
+
             if walk.wants(Network) {
                 collect_interfaces(walk, &system);
             }
             if walk.wants(Storage) {
                 collect_storage(walk, &system);
             }
+
             if system["PowerState"] == "Off" {
                 let parts = walk.report.metrics[first_metric..].iter_mut();
                 let unrated_parts = parts.filter(|metric| metric.value.is_none() && metric.health.is_none());
@@ -46,6 +49,7 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
             }
         }
     }
+
     if [System, Devices, Inventory].into_iter().any(|group| walk.wants(group)) {
         let managers = walk.members(root, "Managers");
         if walk.wants(System) {
@@ -95,6 +99,7 @@ fn collect_storage(walk: &mut Walk, system: &Value) {
         walk.report.metrics.extend(
             controllers.iter().filter_map(|controller| health_metric(controller, "storage_controller")),
         );
+
         let drives = walk.resolve(array_items(&storage["Drives"]));
         if !drives.is_empty() {
             reported_serials.extend(
@@ -104,10 +109,12 @@ fn collect_storage(walk: &mut Walk, system: &Value) {
                     .map(str::to_owned),
             );
         }
+
         walk.report.metrics.extend(drive::metrics(&drives));
         let volumes = walk.members(storage, "Volumes");
         walk.report.metrics.extend(health_metrics(&volumes, "volume"));
     }
+
     if !smart_storage::collect(walk, system, &reported_serials) && subsystems.is_empty() {
         collect_simple_storage(walk, system);
     }

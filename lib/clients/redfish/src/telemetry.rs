@@ -10,6 +10,7 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
     if !walk.wants(Group::Telemetry) {
         return;
     }
+
     let service = walk.follow(root, "TelemetryService").unwrap_or_default();
     for report in walk.members(&service, "MetricReports") {
         let Some(id) = resource_path(&report) else { continue };

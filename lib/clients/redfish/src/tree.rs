@@ -28,6 +28,7 @@ impl SavedTree {
             let tree = Self { root, is_flat };
             if tree.file_path("").is_file() { Some(tree) } else { None }
         };
+
         try_layout(dir.join("redfish/v1"), false)
             .or_else(|| try_layout(dir.to_owned(), true))
             .or_else(|| try_layout(dir.to_owned(), false))
@@ -91,6 +92,7 @@ impl Source for RecordingSource<'_> {
             files::replace(&file, response_json.as_bytes(), &files::Attributes::mode(0o600))
                 .map_err(write_error)?;
         }
+
         Ok(response)
     }
 }
@@ -106,6 +108,7 @@ fn relative_path(path: &str) -> Option<String> {
     if !tree_path.split('/').skip(1).all(|segment| is_safe(segment) && !segment.is_empty()) {
         return None;
     }
+
     let page_query: String = query
         .split('&')
         .filter(|parameter| !parameter.starts_with("$expand") && !parameter.is_empty())
@@ -128,6 +131,7 @@ pub(crate) fn parse_body(body: &[u8]) -> Result<Value> {
     if json_bytes.starts_with(b"<") {
         return Err(not_redfish("a web page"));
     }
+
     let start =
         json_bytes.iter().position(|&byte| byte == b'{').ok_or_else(|| not_redfish("something else"))?;
     serde_json::from_slice(&json_bytes[start..]).map_err(|error| {
@@ -170,6 +174,7 @@ mod tests {
             Some("/Chassis/1")
         );
         assert_eq!(relative_path("/redfish/v1/L/Entries?$skip=50").as_deref(), Some("/L/Entries/?$skip=50"));
+
         for path in [
             "/redfish/v1/../../etc",
             "/redfish/v10",

@@ -15,6 +15,7 @@ pub(crate) fn standard_status(fields: &Map<String, Value>, id: &str, field: &str
     if fields.get("Present").is_some_and(|present| present == "No") {
         return None;
     }
+
     // Such as `CacheModuleStatus: {Health: …}`.
     let health = if field.ends_with("Status") { fields.get("Health") } else { None };
     let verdict = VERDICT_FIELDS.iter().filter_map(|name| fields.get(*name)).chain(health);

@@ -173,6 +173,7 @@ impl<'a> Walk<'a> {
                 }
             }
         };
+
         let mut members = Vec::new();
         let mut paths = BTreeSet::new();
         let mut page = first_page;
@@ -187,6 +188,7 @@ impl<'a> Walk<'a> {
                     "it counts members, but lists none",
                 );
             }
+
             let page_members = array_items(&collection["Members"]).iter();
             members.extend(
                 page_members
@@ -195,19 +197,23 @@ impl<'a> Walk<'a> {
                     })
                     .cloned(),
             );
+
             let next_link =
                 collection["Members@odata.nextLink"].as_str().filter(|next_link| next_link.starts_with('/'));
             let reported_count = collection["Members@odata.count"].as_u64().unwrap_or_default();
+
             // If the order changes between pages, some members appear twice and others not at all.
             if page_index > 0 && next_link.is_none() && (members.len() as u64) < reported_count {
                 let message = format!("it listed {} of {reported_count} members", members.len());
                 self.record_missed(resource_path(field).unwrap_or(name), "incomplete", &message);
             }
+
             page = next_link.and_then(|next_link| {
                 let result = self.get_all(&[next_link]).pop()?;
                 self.record_listed(next_link, result)
             });
         }
+
         self.resolve(&members)
     }
 
@@ -239,9 +245,11 @@ impl<'a> Walk<'a> {
         if self.report.fatal_error.is_some() {
             return self.get(path);
         }
+
         let Some(expand) = self.expand else {
             return self.get(path);
         };
+
         match self.fetch(&format!("{path}?{}", expand.query(levels.min(expand.max_levels)))) {
             Err(error) if error.is_not_found() || is_fatal(&error) => self.record_result(path, Err(error)),
             Ok(value) => self.record_result(path, Ok(value)),
@@ -267,6 +275,7 @@ impl<'a> Walk<'a> {
             };
             return paths.iter().map(fetch).collect();
         }
+
         let next_index = AtomicUsize::new(0);
         let mut results: Vec<_> = std::thread::scope(|scope| {
             let worker = || {
@@ -320,6 +329,7 @@ impl<'a> Walk<'a> {
             }
             Err(error) => self.record_missed(path, error.code, &error.message),
         }
+
         None
     }
 }

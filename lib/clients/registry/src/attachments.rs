@@ -38,6 +38,7 @@ impl Registries {
         let repository = self.repository(&reference, Permission::Pull)?;
         let list =
             |repository: &Repository| collect(image, |subject| registry_attachments(repository, subject));
+
         match (list(&repository), repository.on_mirrors()) {
             // A site with a mirror often cannot reach the registry itself.
             (Err(error), Some(mirrors)) => {
@@ -73,6 +74,7 @@ fn collect(
             let children = children.into_iter().filter(|child| visited.insert(child.digest.clone()));
             pending.extend(children.map(|root| ImageSource { root, ..subject.clone() }));
         }
+
         for attachment in list(&subject.root.digest)? {
             if visited.insert(attachment.source.root.digest.clone()) {
                 pending.push_back(attachment.source.clone());
@@ -80,6 +82,7 @@ fn collect(
             }
         }
     }
+
     Ok(attachments)
 }
 
@@ -97,6 +100,7 @@ fn registry_attachments(repository: &Repository, subject: &Digest) -> Result<Vec
             tag: Some(tag),
         }));
     }
+
     for referrer in repository.referrers(subject)? {
         let source = repository.source(referrer.digest.as_str())?;
         attachments.extend(source.map(|source| Attachment { source, subject: subject.clone(), tag: None }));
@@ -116,6 +120,7 @@ fn layout_attachments(
             prefix.replacen('-', ":", 1).parse::<Digest>().ok().filter(|_| TAG_SUFFIXES.contains(&suffix))
         });
         let tag = if tagged_subject.is_some() { name } else { None };
+
         // Another image in the layout may be incomplete, which does not concern this one.
         let subject = tagged_subject
             .or_else(|| Some(Manifest::parse(&image.read_document(&entry).ok()?).ok()?.subject?.digest));
@@ -125,6 +130,7 @@ fn layout_attachments(
             by_subject.entry(subject.clone()).or_default().push(Attachment { source, subject, tag });
         }
     }
+
     Ok(by_subject)
 }
 
@@ -143,6 +149,7 @@ impl Attachment {
                 .unwrap_or_else(|| format!("{}.{}", tag_prefix(&self.subject), &root.digest.hex()[..16]));
             return copy(&self.source, target, Some(&name), 1, transferred).map(drop);
         };
+
         let bytes = self.source.read_document(root)?;
         let existing = self.tag.as_ref().map(|tag| repository.manifest(tag)).transpose()?.flatten();
         match existing.zip(self.tag.as_ref()).filter(|((existing, _), _)| existing.digest != root.digest) {
@@ -158,9 +165,11 @@ impl Attachment {
                         |offset| Ok(self.source.store.open_blob(layer, offset)? as Box<dyn std::io::Read>);
                     repository.push_blob(layer, &open, transferred)?;
                 }
+
                 merged.layers.extend(new_layers);
                 merged.config =
                     self.push_config(repository, &Manifest::parse(&bytes)?.config, &merged.layers)?;
+
                 let merged_bytes = to_json(&merged)?;
                 let descriptor = Descriptor::from_content(&existing.media_type, &merged_bytes);
                 repository.push_manifest(&descriptor, &merged_bytes, tag, Some(&existing.digest))

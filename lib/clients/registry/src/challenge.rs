@@ -46,6 +46,7 @@ impl Challenge {
         if !scheme.eq_ignore_ascii_case("bearer") {
             return None;
         }
+
         let mut realm = None;
         let mut service = None;
         let mut scope = None;
@@ -58,6 +59,7 @@ impl Challenge {
             }
             rest = after;
         }
+
         Some(Self::Bearer { realm: realm?, service, scope })
     }
 }
@@ -69,6 +71,7 @@ fn parse_parameter(text: &str) -> Option<(&str, String, &str)> {
         let end = value.find(',').unwrap_or(value.len());
         return Some((name.trim(), value[..end].trim().to_owned(), &value[end..]));
     };
+
     let mut unescaped_value = String::new();
     let mut characters = quoted.char_indices();
     while let Some((index, character)) = characters.next() {
@@ -105,6 +108,7 @@ mod tests {
             stripped_challenge(Some("repository:user/image:pull")),
             bearer("https://a.lan", None, None)
         );
+
         let catalogue = Some("registry:catalog:*");
         assert_eq!(
             stripped_challenge(Some("registry:catalog:* repository:a/b:pull")),

@@ -65,6 +65,7 @@ pub fn copy(
             BlobOutcome::Uploaded => report.uploaded += 1,
         }
     }
+
     for (document, bytes) in &plan.documents {
         let is_root = document.digest == source.root.digest;
         target.put_manifest(document, bytes, name.filter(|_| is_root))?;
@@ -90,10 +91,12 @@ fn publish(repository: &Repository, source: &ImageSource, name: Option<&str>, pl
         repository.push_manifest(root, &source.read_document(root)?, version, None)?;
         tagged_digest = repository.digest(version);
     }
+
     if tagged_digest.as_ref().is_err_and(Error::is_withheld) {
         // The digest in the response to the upload was checked.
         return Ok(());
     }
+
     let context = format!("{repository:?} {version}");
     match tagged_digest? {
         Some(tagged_digest) if tagged_digest == root.digest => Ok(()),
@@ -120,6 +123,7 @@ impl CopyPlan {
         if !visited.insert(document.digest.clone()) {
             return Ok(());
         }
+
         let document_bytes = source.read_document(document)?;
         let is_present = match target {
             CopyTarget::Registry(repository) => match repository.digest(document.digest.as_str()) {
@@ -128,6 +132,7 @@ impl CopyPlan {
             },
             _ => false,
         };
+
         if document.is_index() {
             if depth == MAX_INDEX_DEPTH {
                 let reason = format!("{}: indexes nested too deeply", document.digest);
@@ -143,6 +148,7 @@ impl CopyPlan {
                 if is_present { self.skipped += 1 } else { self.blobs.push(blob) }
             }
         }
+
         if !is_present {
             self.documents.push((document.clone(), document_bytes));
         }

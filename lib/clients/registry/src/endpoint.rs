@@ -71,6 +71,7 @@ impl Endpoint {
         {
             return Err("expected an address such as mirror.lan:5000 or https://mirror.lan/path");
         }
+
         Ok((
             Self { is_plain_http: scheme == "http", ..Self::new(authority) },
             path.trim_matches('/').to_owned(),
@@ -117,10 +118,12 @@ impl FromStr for Mirror {
         if !endpoint.set_api_path(&path) && !path.is_empty() {
             endpoint.namespace = format!("{path}/");
         }
+
         let prefix = prefix.trim_end_matches('/');
         let prefix = prefix
             .strip_prefix("index.docker.io")
             .map_or(prefix.to_owned(), |rest| format!("docker.io{rest}"));
+
         // A reference that starts with the prefix must keep it, or the mirror would never match.
         let example = format!("{prefix}/a/b");
         let is_valid =
@@ -178,6 +181,7 @@ pub(crate) fn for_pull(config: &RegistryConfig, image: &Reference) -> Result<Vec
         let is_plain_http = mirror.endpoint.is_plain_http || own_settings.is_plain_http;
         endpoints.push((Endpoint { tls: own_settings.tls, is_plain_http, ..mirror.endpoint.clone() }, rest));
     }
+
     let listed = hosts_dir::read(config, &image.registry)?;
     endpoints.extend(listed.into_iter().map(|endpoint| (endpoint, image.repository.clone())));
     let with_name = |(endpoint, rest): (Endpoint, String)| {

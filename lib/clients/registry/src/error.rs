@@ -127,6 +127,7 @@ impl Fault for Error {
                     .to_owned(),
             );
         }
+
         match self {
             // The general advice, to write http://, does not apply to the name of an image.
             Self::Request { source, .. } if is_plain_http_server(source) => {
@@ -203,6 +204,7 @@ fn simplify_error_body(error: Http) -> Http {
                     });
                 reasons.collect::<Vec<_>>().join("; ")
             });
+
             // The text is untrusted: it could contain terminal escapes or be very long.
             let sanitize = |c: char| if c.is_control() { ' ' } else { c };
             let sanitized_body =

@@ -51,6 +51,7 @@ impl<'a> HashedBlob<'a> {
         if self.hashed_bytes < self.blob.size {
             return Err(oci::Error::Truncated(self.blob.digest.to_string()));
         }
+
         let actual_digest = self.hasher.clone().finalize();
         if actual_digest != self.blob.digest || self.hashed_bytes > self.blob.size {
             return Err(oci::Error::DigestMismatch {
@@ -97,6 +98,7 @@ mod tests {
             let mut buffer = Vec::new();
             source.read_from(offset).unwrap().take(length).read_to_end(&mut buffer).unwrap();
         }
+
         source.verify().unwrap();
         assert_eq!((source.bytes_read(), transferred.into_inner()), (11, 7 + 2 + 7));
     }

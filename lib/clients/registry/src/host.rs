@@ -44,9 +44,11 @@ impl LazyHost {
                 .map_err(|source| Error::Certificates { host: endpoint.authority.clone(), source })?;
             Arc::new(clients.with_options(options))
         };
+
         if endpoint.tls.skip_verify && !endpoint.is_plain_http {
             (config.warn)(&format!("skip_verify: the certificate of {} is not verified", endpoint.authority));
         }
+
         let config = Arc::clone(config);
         Ok(Self {
             endpoint,
@@ -89,15 +91,18 @@ impl LazyHost {
             host.challenge = host.fetch_challenge(&url)?;
             Ok(host)
         };
+
         if self.endpoint.is_plain_http || self.config.plain_http_hosts.contains(authority) {
             return connect_with("http");
         }
+
         // Loopback traffic cannot be intercepted, so a local registry without TLS is retried over HTTP. That
         // does not hold through a proxy, and a pinned certificate must not be optional.
         let Options { trust, proxy, .. } = &self.config.http;
         let may_omit_tls = values::Address::is_local(server)
             && !matches!(proxy, Proxy::Forced(_))
             && !matches!(trust, Trust::Fingerprints(_));
+
         match connect_with("https") {
             Err(Error::Request { source, .. }) if may_omit_tls && is_plain_http_server(&source) => {
                 connect_with("http")
@@ -134,6 +139,7 @@ fn with_tls(mut options: Options, tls: &EndpointTls) -> connection::Result<Optio
         Trust::Ca(others) => Trust::Ca([others, certificates].concat()),
         _ => Trust::Ca(certificates),
     };
+
     if let Some((certificate, key)) = &tls.client_files {
         options.identity = Some(Identity::from_files(certificate, key)?);
     }
@@ -159,6 +165,7 @@ impl Host {
             .send(&self.with_headers(Request::get(url)), self.request_deadline())
             .map_err(with_context(url))?;
         let challenge = Challenge::select(response.headers("www-authenticate"));
+
         match (response.status(), challenge) {
             (200..300, _) => Ok(None),
             // A server with its own API root need not offer the check.
@@ -204,6 +211,7 @@ impl Host {
         };
         let mut target =
             request_url.join(location).map_err(|_| invalid_response_error("it redirects without a URL"))?;
+
         // A registry behind a proxy may not know that its clients use TLS.
         let host_and_port = |url: &Url| (url.host_str().map(str::to_owned), url.port());
         if target.scheme() == "http"
@@ -215,6 +223,7 @@ impl Host {
         if !self.is_secure_enough(&target) {
             return Err(invalid_response_error("it redirects to an address without TLS"));
         }
+
         Ok(target)
     }
 }

@@ -26,6 +26,7 @@ pub(crate) fn read(config: &RegistryConfig, registry: &str) -> Result<Vec<Endpoi
         let tls = certificate_files(&directory).map_err(|reason| invalid(&directory, reason))?;
         return Ok(vec![Endpoint { tls, ..Endpoint::new(registry) }]);
     }
+
     let bytes = files::read(&path, MAX_FILE_BYTES).map_err(|error| invalid(&path, error.to_string()))?;
     let mut ignored_keys = Vec::new();
     let endpoints = parse(&String::from_utf8_lossy(&bytes), &directory, registry, &mut ignored_keys);
@@ -81,11 +82,13 @@ fn parse(
     })?;
     let root = document.as_table();
     let mut endpoints = Vec::new();
+
     if let Some(hosts) = root.get("host") {
         for (address, settings) in table("host", hosts)?.iter() {
             endpoints.push(parse_host(address, table("host", settings)?, directory, ignored_keys)?);
         }
     }
+
     let server =
         root.get("server").map(|item| item.as_str().ok_or("server: expected a string")).transpose()?;
     let server = server.filter(|server| !server.is_empty()).unwrap_or(registry);
@@ -133,6 +136,7 @@ fn parse_host(
             _ => ignored_keys.push(key.to_owned()),
         }
     }
+
     let root = if path.is_empty() { "/".to_owned() } else { format!("/{path}/") };
     if !overrides_path {
         endpoint.api_path = if root.ends_with("/v2/") { root } else { format!("{root}v2/") };
@@ -190,6 +194,7 @@ mod tests {
             "#,
         )
         .unwrap();
+
         let paths: Vec<_> =
             found.iter().map(|e| format!("{}{} {}", e.authority, e.api_path, e.namespace)).collect();
         assert_eq!(paths, ["z.lan:5000/v2/ ", "m.lan/cache/v2/ ", "a.lan/v2/ hub/", "r.lan/v2/ "]);

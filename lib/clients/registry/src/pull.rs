@@ -51,6 +51,7 @@ impl Repository {
             connection: None,
             retries: self.config.retry(),
         };
+
         // With no bytes remaining, there is no range to request.
         if offset < blob.size {
             stream.reopen()?;
@@ -121,6 +122,7 @@ impl BlobDownload {
         if self.offset > 0 {
             call = call.header("range", format!("bytes={}-{}", self.offset, self.size.saturating_sub(1)));
         }
+
         for _ in 0..MAX_REDIRECTS {
             let (client, response) = remote
                 .send_authorized(&call, deadline, &mut |client, request| client.send(request, deadline))?;
@@ -143,22 +145,26 @@ impl BlobDownload {
                     ));
                 }
             };
+
             let range_start = response.header("content-range").and_then(content_range_start);
             if !is_full_body && range_start.is_some_and(|range_start| range_start != self.offset) {
                 return Err(invalid_response_error("it sends another part than requested".to_owned()));
             }
+
             let expected_bytes = if is_full_body { self.size } else { self.size - self.offset };
             if let Some(length) = response.content_length().filter(|length| *length != expected_bytes) {
                 return Err(invalid_response_error(format!(
                     "it sends {length} bytes instead of {expected_bytes}"
                 )));
             }
+
             let mut reader = response.reader();
             if is_full_body {
                 // The server ignored the range, so skip the bytes that were already read.
                 let skip_result = io::copy(&mut reader.by_ref().take(self.offset), &mut io::sink());
                 skip_result.map_err(|error| body_error(&call.describe(), error))?;
             }
+
             return Ok(Connection {
                 body: reader,
                 context: call.describe(),
@@ -166,6 +172,7 @@ impl BlobDownload {
                 _client: client,
             });
         }
+
         Err(Error::InvalidResponse { context: call.describe(), reason: "it redirects too often".to_owned() })
     }
 }
@@ -177,6 +184,7 @@ impl Read for BlobDownload {
         if limit == 0 {
             return Ok(0);
         }
+
         loop {
             if let Some(connection) = &mut self.connection {
                 let error = match connection.body.read(&mut buffer[..limit]) {
@@ -193,6 +201,7 @@ impl Read for BlobDownload {
                 self.connection = None;
                 self.retries.after(error).map_err(oci::Error::from)?;
             }
+
             self.reopen().map_err(oci::Error::from)?;
         }
     }

@@ -80,6 +80,7 @@ impl Remote {
         if self.has_blob(blob)? {
             return Ok(BlobOutcome::Skipped);
         }
+
         for mount_source in &self.mount_sources {
             let query = format!("blobs/uploads/?mount={}&from={mount_source}", blob.digest);
             let call = ApiCall::new("POST", self.url(&query)?);
@@ -93,10 +94,12 @@ impl Remote {
                     .execute_once(&ApiCall::new("DELETE", self.host.resolve_location(&call.url, location)?));
             }
         }
+
         let mut source = HashedBlob::new(blob, content, transferred);
         let mut retries = self.host.config.retry();
         let mut upload = self.start_upload()?;
         let mut max_offset = 0;
+
         loop {
             let error = match self.complete_upload(&mut upload, &mut source) {
                 Ok(()) => return Ok(BlobOutcome::Uploaded),
@@ -111,10 +114,12 @@ impl Remote {
                 Some(400 | 404 | 416) => retries.wait(None).map_err(|_| error)?,
                 _ => retries.after(error)?,
             }
+
             // The upload may have completed, with only the response lost.
             if source.is_fully_read() && self.has_blob(blob)? {
                 return Ok(BlobOutcome::Uploaded);
             }
+
             upload = self.resume_upload(upload, source.bytes_read())?;
             if upload.offset > max_offset {
                 max_offset = upload.offset;
@@ -135,6 +140,7 @@ impl Remote {
     fn resume_upload(&self, upload: Upload, sent: u64) -> Result<Upload> {
         let call = ApiCall::new("GET", upload.url.clone());
         let response = self.execute(&call)?;
+
         // In response to this request, Quay reports one byte more than it has (`fetch_existing_upload` in its
         // `endpoints/v2/blob.py`), and it rejects a chunk after a gap.
         let offset =
@@ -165,9 +171,11 @@ impl Remote {
                 self.send_chunk(upload, source)?;
             }
         }
+
         source.verify()?;
         let mut url = upload.url.clone();
         url.query_pairs_mut().append_pair("digest", blob.digest.as_str());
+
         let mut call = ApiCall::new("PUT", url).header("content-type", "application/octet-stream");
         call.body = final_body;
         let config = &self.host.config;
@@ -181,6 +189,7 @@ impl Remote {
             .map_err(with_context(&call.describe()))?;
         let reported_digest =
             response.digest.filter(|reported_digest| reported_digest.algorithm() == blob.digest.algorithm());
+
         match reported_digest.filter(|reported_digest| *reported_digest != blob.digest) {
             Some(found) => {
                 Err(Error::DigestMismatch { context: call.describe(), expected: blob.digest.clone(), found })
@@ -201,11 +210,13 @@ impl Remote {
                 source.read_from(upload.offset).map_err(|error| http_client::Error::Body(error.into()))?;
             client.send_streaming(request, &mut body, length, deadline)
         })?;
+
         let response = BufferedResponse::read(response)
             .and_then(BufferedResponse::error_for_status)
             .map_err(with_context(&call.describe()))?;
         upload.url =
             self.host.resolve_location(&call.url, response.location.as_deref().unwrap_or_default())?;
+
         // ECR repeats the first chunk's range. If a chunk was really lost, the commit fails on the digest.
         let is_current = |bytes: &u64| upload.offset == 0 || *bytes > upload.offset;
         let received_bytes = response.received_bytes.filter(is_current).unwrap_or(end);
@@ -213,6 +224,7 @@ impl Remote {
             let reason = format!("it has {received_bytes} bytes after {end} were sent");
             return Err(Error::InvalidResponse { context: call.describe(), reason });
         }
+
         upload.offset = received_bytes;
         Ok(())
     }

@@ -40,6 +40,7 @@ impl Remote {
         if response.has_subject || !manifest.is_manifest() {
             return Ok(());
         }
+
         let Manifest { subject: Some(subject), artifact_type, config, annotations, .. } =
             Manifest::parse(bytes)?
         else {
@@ -71,6 +72,7 @@ impl Remote {
             if is_listed && !index.manifests.iter().any(|listed| Some(&listed.digest) == superseded_digest) {
                 return Ok(());
             }
+
             // A garbage collection may have removed a listed manifest, and the registry would reject the index with it.
             for listed in std::mem::take(&mut index.manifests) {
                 let is_replaced = listed.digest == entry.digest || Some(&listed.digest) == superseded_digest;
@@ -78,6 +80,7 @@ impl Remote {
                     index.manifests.push(listed);
                 }
             }
+
             index.manifests.push(entry.clone());
             let index_json = to_json(&index)?;
             self.put_manifest(
@@ -87,6 +90,7 @@ impl Remote {
             )?;
             // The next iteration verifies that no concurrent writer overwrote the entry.
         }
+
         let reason = "other writers keep changing it".to_owned();
         Err(Error::InvalidResponse {
             context: format!("the index of referrers {}", fallback_tag(image)),

@@ -130,11 +130,13 @@ mod tests {
             parse_location("127.0.0.1:5000/team/app").as_deref(),
             Some("127.0.0.1:5000/team/app:latest")
         );
+
         assert_eq!(parse_location("docker://debian").as_deref(), Some("docker.io/library/debian:latest"));
         // A missing file must not be looked up on Docker Hub.
         for file in ["debian", "build/app", "./a.b/app", "../app", "/a.b/app", "oci:a.b/app", "app.tar"] {
             assert_eq!(parse_location(file), None, "{file}");
         }
+
         // `Cargo.toml` exists, so the rest names an image inside that file.
         assert_eq!(parse_location("Cargo.toml:5000/app"), None);
     }

@@ -112,6 +112,7 @@ impl Remote {
             .base_url
             .join(&relative_path)
             .map_err(|error| Error::InvalidResponse { context: relative_path, reason: error.to_string() })?;
+
         // A mirror of several registries tells them apart by this parameter, which containerd sends too.
         if let Some(registry) = &self.mirrored_registry {
             url.query_pairs_mut().append_pair("ns", registry);
@@ -126,6 +127,7 @@ impl Remote {
         if let Some(auth) = cached_authorization.as_ref().filter(|auth| !auth.is_expired()) {
             return Ok(Some(auth.clone()));
         }
+
         // A registry that allows an anonymous version check may still challenge a repository request later.
         let Some(challenge) = challenge else { return Ok(None) };
         let name = &self.host.endpoint.authority;
@@ -177,11 +179,13 @@ impl Remote {
         let request_error = with_context(&call.describe());
         let mut challenge = self.host.challenge.clone();
         let mut attempts = 0;
+
         loop {
             let mut request = Request::new(call.method, call.url.as_str()).body(call.body.clone());
             for (name, value) in &call.headers {
                 request = request.header(name, value);
             }
+
             let is_same_origin = self.host.is_same_origin(&call.url);
             if is_same_origin {
                 request = self.host.with_headers(request);
@@ -189,10 +193,12 @@ impl Remote {
                     request = request.header("authorization", &auth.header);
                 }
             }
+
             let client = self.host.clients.acquire().map_err(&request_error)?;
             let response = send(&client, &request.stall_timeout(self.host.config.stall_timeout))
                 .map_err(&request_error)?;
             attempts += 1;
+
             let should_retry = response.status() == 401
                 && is_same_origin
                 && attempts <= MAX_AUTH_RETRIES
@@ -222,6 +228,7 @@ impl Remote {
             let request_error = with_context(&call.describe());
             let response = BufferedResponse::read_with_limit(response, call.max_response_bytes)
                 .map_err(&request_error)?;
+
             // Follow redirects for reads: registry.k8s.io does not store manifests itself.
             if let (301..=303 | 307 | 308, Some(location), "GET" | "HEAD") =
                 (response.status, &response.location, call.method)
@@ -229,11 +236,13 @@ impl Remote {
                 call.url = self.host.resolve_location(&call.url, location)?;
                 continue;
             }
+
             return match response.status {
                 408 | 425 | 429 | 500.. => Err(request_error(response.into_error())),
                 _ => Ok(response),
             };
         }
+
         Err(Error::InvalidResponse { context: call.describe(), reason: "it redirects too often".to_owned() })
     }
 
@@ -257,6 +266,7 @@ impl Remote {
         let requested_digest = version.parse::<Digest>().ok();
         let mut hasher = Hasher::new(requested_digest.as_ref().map_or(Algorithm::Sha256, Digest::algorithm));
         hasher.update(&response.body);
+
         let actual_digest = hasher.finalize();
         // The registry chooses the algorithm of the header's digest; one of another algorithm cannot be
         // compared.
@@ -268,9 +278,11 @@ impl Remote {
         {
             return Err(Error::DigestMismatch { context: call.describe(), expected, found: actual_digest });
         }
+
         let content_type =
             DeclaredType::parse(&response.body).media_type.or(response.media_type).unwrap_or_default();
         let manifest = Descriptor::new(&content_type, actual_digest, response.body.len() as u64);
+
         // A web server at a wrong path responds to everything with a page.
         if self.mirrored_registry.is_some() && !manifest.is_manifest() && !manifest.is_index() {
             return Err(Error::InvalidResponse {
@@ -313,11 +325,13 @@ impl Remote {
         let url = self.url(&format!("manifests/{version}"))?;
         let mut call = ApiCall::new("PUT", url).header("content-type", manifest.media_type.clone());
         bytes.clone_into(&mut call.body);
+
         let response = self.execute(&call)?.error_for_status().map_err(with_context(&call.describe()))?;
         let reported_digest = response
             .digest
             .clone()
             .filter(|reported_digest| reported_digest.algorithm() == manifest.digest.algorithm());
+
         match reported_digest.filter(|reported_digest| *reported_digest != manifest.digest) {
             Some(found) => Err(Error::DigestMismatch {
                 context: call.describe(),
@@ -346,10 +360,12 @@ impl Remote {
                     Err(invalid_response_error("its next page does not exist"))
                 };
             };
+
             on_page(
                 serde_json::from_slice(&response.body)
                     .map_err(|error| invalid_response_error(&error.to_string()))?,
             );
+
             let Some(next_url) = response.link.as_deref().and_then(next_page_url) else { return Ok(true) };
             let url = self.host.resolve_location(&call.url, next_url)?;
             if url == call.url || !self.host.is_same_origin(&url) {
@@ -357,6 +373,7 @@ impl Remote {
             }
             call.url = url;
         }
+
         Err(Error::InvalidResponse { context: format!("{self:?}"), reason: "its pages never end".to_owned() })
     }
 }

@@ -84,6 +84,7 @@ impl Repository {
         if repository.routes.len() == 1 {
             repository.origin()?;
         }
+
         Ok(repository)
     }
 
@@ -202,6 +203,7 @@ impl Repository {
         if let Some(remote) = route.remote.get() {
             return Ok(remote);
         }
+
         // With mirrors, a retry asks all servers again, so that one that is down delays no other.
         let max_attempts = if self.routes.len() == 1 { self.config.max_attempts } else { 1 };
         let host = route.host.connect(max_attempts)?;
@@ -243,10 +245,12 @@ impl Repository {
             .enumerate()
             .filter(|(index, route)| *index == last || is_capable(route))
             .collect();
+
         routes.sort_by_cached_key(|(index, route)| match lookup {
             Lookup::Listing if *index == last => (route.host.is_down(), false),
             _ => (route.host.is_down(), true),
         });
+
         let mut origin_error = None;
         let mut is_retryable = false;
         for (index, route) in routes {
@@ -280,6 +284,7 @@ impl Repository {
                 }
             }
         }
+
         Err(RoundFailure { error: origin_error.expect("the registry was asked"), is_retryable })
     }
 }

@@ -27,6 +27,7 @@ impl Remote {
         let mut tags = Vec::new();
         let mut default_call = ApiCall::new("GET", self.url("tags/list")?);
         default_call.max_response_bytes = MAX_PAGE_BYTES;
+
         let mut sized_call = default_call.clone();
         sized_call.url.query_pairs_mut().append_pair("n", PAGE_SIZE);
         let mut collect_tags = |page: TagPage| tags.extend(page.tags.into_iter().flatten());
@@ -35,6 +36,7 @@ impl Remote {
             Err(error) if error.status() == Some(400) => self.for_each_page(default_call, collect_tags)?,
             result => result?,
         };
+
         tags.sort_unstable();
         tags.dedup();
         Ok(if exists { Some(tags) } else { None })

@@ -71,6 +71,7 @@ impl Authorization {
         if login.is_some() && !host.is_secure_enough(&url) {
             return Err(invalid_response_error("the password would be sent without TLS"));
         }
+
         let service = service.map(|name| ("service", name));
         let request = if let Some(Login::Identity(token)) = login {
             let scope_list = scopes.join(" ");
@@ -91,6 +92,7 @@ impl Authorization {
                 _ => Request::get(url.as_str()),
             }
         };
+
         // The caller retries the request that needs the token.
         let client = host.clients.acquire().map_err(with_context(&context))?;
         let response = client.send(&request, host.request_deadline()).map_err(with_context(&context))?;
@@ -105,6 +107,7 @@ impl Authorization {
         if token.is_empty() {
             return Err(invalid_response_error("no token in its answer"));
         }
+
         // The lifetime is capped at a day; the registry may reject a token earlier anyway.
         let lifetime = token_response
             .expires_in

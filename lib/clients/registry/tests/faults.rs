@@ -60,6 +60,7 @@ fn rejects_a_manifest_with_the_wrong_digest() {
     let requested_digest = Digest::sha256(b"{ }");
     let error = open_repository(&mock).manifest(requested_digest.as_str()).unwrap_err();
     assert!(matches!(error, Error::DigestMismatch { expected, .. } if expected == requested_digest));
+
     let wrong_header = MockRegistry::new(move |request, _| {
         if request.path.contains("/manifests/") {
             Some(
@@ -88,6 +89,7 @@ fn resumes_an_interrupted_download() {
         let head = format!("HTTP/1.1 {status} .\r\ncontent-length: {}\r\n\r\n", content.len() - offset);
         Some(Reply::Truncated { head, body: content[offset..offset + 500_000].to_vec() })
     }));
+
     let content = content();
     let blob = Descriptor::from_content(media_type::LAYER, &content);
     mock.state().blobs.insert(blob.digest.to_string(), content.clone());
@@ -132,10 +134,12 @@ fn rejects_a_blob_with_the_wrong_size_or_content() {
     assert!(
         read_verified(&open_repository(&wrong_size), &blob).unwrap_err().to_string().contains("instead of 5")
     );
+
     let wrong_content = MockRegistry::new(|request, _| {
         if request.path.contains("sha256") { Some(respond(200).with_body("HELLO")) } else { None }
     });
     assert_eq!(read_verified(&open_repository(&wrong_content), &blob).unwrap_err().code(), "digest_mismatch");
+
     // Without a length, the body could be endless.
     let endless_registry = MockRegistry::new(|request, _| {
         let head = "HTTP/1.1 200 .\r\ntransfer-encoding: chunked\r\n\r\n".to_owned();
@@ -192,6 +196,7 @@ fn stops_a_redirect_loop() {
         }
     });
     assert!(open_repository(&mock).digest("1").unwrap_err().to_string().contains("redirects too often"));
+
     let error =
         read_verified(&open_repository(&mock), &Descriptor::from_content(media_type::LAYER, b"hello"))
             .unwrap_err();
@@ -213,11 +218,13 @@ fn with_tokens(is_valid: impl Fn(usize) -> bool + Send + Sync + 'static) -> Mock
                     .with_body(format!(r#"{{"token":"t{}"}}"#, issued_tokens.fetch_add(1, Ordering::SeqCst))),
             );
         }
+
         let token =
             request.header("authorization").and_then(|value| value.strip_prefix("Bearer t")?.parse().ok());
         if token.is_some_and(&is_valid) {
             return None;
         }
+
         let realm =
             format!("Bearer realm=\"http://{}/token\",service=\"r\"", request.header("host").unwrap());
         Some(respond(401).with_header("www-authenticate", realm))
@@ -233,10 +240,12 @@ fn caches_a_token_and_renews_it_after_expiry() {
     config.logins =
         Logins::parse(format!(r#"{{"auths":{{"{}":{{"auth":"Y2k6czNjcmV0"}}}}}}"#, mock.name()).as_bytes())
             .unwrap();
+
     let repository = mock.repository(config).unwrap().with_mount_sources(["team/base".to_owned()]);
     for _ in 0..6 {
         assert!(repository.digest("1").unwrap().is_none());
     }
+
     assert_eq!(mock.request_count("GET /token"), 2);
     let token_request = "Basic Y2k6czNjcmV0 service=r&scope=repository%3Ateam%2Fapp%3Apull%2Cpush&scope=repository%3Ateam%2Fbase%3Apull";
     assert_eq!(mock.request_count(token_request), 2, "{:?}", mock.state().log);
@@ -252,6 +261,7 @@ fn caches_credentials_after_a_repository_challenge() {
             None
         }
     });
+
     let mut config = mock.config();
     config.logins.add(&mock.name(), Login::Password { user: "ci".into(), password: "s3cret".into() });
     let repository = mock.repository(config).unwrap();
@@ -280,9 +290,11 @@ fn retries_a_busy_registry_after_the_requested_delay() {
             }
         })
     };
+
     let mock = MockRegistry::new(busy_fault());
     assert!(open_repository(&mock).digest("1").unwrap().is_none());
     assert_eq!(mock.request_count("manifests"), 3);
+
     let mock = MockRegistry::new(|request, _| {
         if request.path.contains("manifests") {
             Some(respond(503).with_header("retry-after", "3600"))
@@ -290,6 +302,7 @@ fn retries_a_busy_registry_after_the_requested_delay() {
             None
         }
     });
+
     // An hour exceeds the deadline, so the client does not wait.
     let error = open_repository(&mock).digest("1").unwrap_err();
     assert_eq!((error.kind(), mock.request_count("manifests")), (FaultKind::Unavailable, 1));
@@ -305,6 +318,7 @@ fn resumes_an_interrupted_upload_at_the_reported_offset() {
         state.uploads[0].extend(body);
         Some(Reply::Truncated { head: String::new(), body: Vec::new() })
     }));
+
     let content = content();
     let (outcome, _) = push_content(&open_repository(&mock), &content);
     assert_eq!(outcome.unwrap(), BlobOutcome::Uploaded);
@@ -328,6 +342,7 @@ fn resumes_an_upload_to_quay() {
         }
         _ => None,
     });
+
     let content = content();
     assert_eq!(push_content(&open_repository(&mock), &content).0.unwrap(), BlobOutcome::Uploaded);
     assert_eq!((mock.request_count("POST"), mock.request_count("PATCH")), (1, 2));
@@ -343,6 +358,7 @@ fn restarts_a_discarded_upload_a_bounded_number_of_times() {
     };
     let mock = MockRegistry::new(first_times(2, discard_upload));
     assert_eq!(push_content(&open_repository(&mock), &content()).0.unwrap(), BlobOutcome::Uploaded);
+
     let mock = MockRegistry::new(discard_upload);
     assert_eq!(
         push_content(&open_repository(&mock), &content()).0.unwrap_err().kind(),
@@ -406,6 +422,7 @@ fn rejects_endless_and_incomplete_pagination() {
             None
         }
     });
+
     assert!(list_referrers(&mock).is_err());
     let mock = MockRegistry::new(|request, _| match (request.path.contains("referrers"), &*request.query) {
         (true, "") => Some(
@@ -416,6 +433,7 @@ fn rejects_endless_and_incomplete_pagination() {
         (true, _) => Some(respond(200).with_body(r#"{"schemaVersion":2,"manifests":null}"#)),
         _ => None,
     });
+
     assert_eq!(list_referrers(&mock).unwrap().len(), 2);
     let mock = MockRegistry::new(|request, _| {
         let is_first_page = request.path.contains("referrers") && request.query.is_empty();
@@ -445,6 +463,7 @@ fn layout() -> (tempfile::TempDir, oci::ImageSource) {
         subject: None,
         annotations: std::collections::BTreeMap::new(),
     };
+
     layout.put(&manifest.config, &mut &*config).unwrap();
     layout.put(&manifest.layers[0], &mut &*layer).unwrap();
     let manifest_json = to_json(&manifest).unwrap();
@@ -471,6 +490,7 @@ fn pushes_an_image_once_with_its_tag_last() {
         .unwrap();
         (report.uploaded, report.skipped, transferred.load(Ordering::Relaxed))
     };
+
     assert_eq!(push(), (2, 0, LARGE_BLOB_BYTES as u64 + 42));
     let log = std::mem::take(&mut mock.state().log);
     let last_blob = log.iter().rposition(|line| line.contains("PUT /v2/team/app/blobs")).unwrap();
@@ -490,6 +510,7 @@ fn detects_a_tag_with_another_digest_after_the_push() {
             None
         }
     });
+
     let (_directory, source) = layout();
     let push_result =
         registry::copy(&source, CopyTarget::Registry(&open_repository(&mock)), Some("1"), 3, &Arc::default());
@@ -520,6 +541,7 @@ fn uses_the_fallback_tag_without_the_referrers_api() {
         repository.push_manifest(&manifest, &manifest_json, manifest.digest.as_str(), supersedes).unwrap();
         manifest.digest
     };
+
     let referrer_names = || {
         let referrers = repository.referrers(&image.digest).unwrap();
         assert!(
@@ -527,6 +549,7 @@ fn uses_the_fallback_tag_without_the_referrers_api() {
         );
         referrers.iter().map(|referrer| referrer.annotations["name"].clone()).collect::<Vec<_>>()
     };
+
     let first_digest = push("one", None);
     push("two", None);
     push("two", None);
@@ -590,6 +613,7 @@ fn retries_a_throttled_tag_page() {
     let mock =
         MockRegistry::new(move |request, state| busy_fault(request, state).or_else(|| tag_page(request)));
     assert_eq!(open_repository(&mock).tags().unwrap().unwrap().len(), 3);
+
     // With a partial list, the caller could pick an outdated tag.
     let mock = MockRegistry::new(|request, _| {
         if request.query.contains("last=2") {

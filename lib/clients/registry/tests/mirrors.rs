@@ -92,6 +92,7 @@ fn a_download_that_breaks_continues_from_the_next_server() {
     let blob = Descriptor::from_content(media_type::LAYER, b"0123456789");
     let origin = empty();
     origin.state().blobs.insert(blob.digest.to_string(), b"0123456789".to_vec());
+
     let breaking = MockRegistry::new(|request, _| {
         let head = "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\n".to_owned();
         if request.path.contains("/blobs/") {
@@ -100,6 +101,7 @@ fn a_download_that_breaks_continues_from_the_next_server() {
             None
         }
     });
+
     let mut content = Vec::new();
     let download = open(&origin, &[&empty(), &breaking]).blob(&blob, 0).unwrap();
     VerifyingReader::new(download, &blob).read_to_end(&mut content).unwrap();
@@ -142,6 +144,7 @@ fn each_server_gets_only_its_own_login() {
             None
         })
     };
+
     let origin = with_manifest(closed(), "1", MANIFEST);
     let anonymous = closed();
     let known = closed();
@@ -149,6 +152,7 @@ fn each_server_gets_only_its_own_login() {
     config.logins.add(&origin.name(), Login::Token("for-the-registry".into()));
     config.logins.add(&known.name(), Login::Token("for-the-mirror".into()));
     assert!(open_with(config, &origin, Permission::Pull).manifest("1").unwrap().is_some());
+
     let counts =
         |mock: &MockRegistry| ["for-the-registry", "for-the-mirror"].map(|token| mock.request_count(token));
     assert_eq!([counts(&origin), counts(&anonymous), counts(&known)], [[1, 0], [0, 0], [0, 1]]);

@@ -127,6 +127,7 @@ impl Decoder {
         {
             self.key = text.into_bytes();
         }
+
         Ok(true)
     }
 
@@ -138,6 +139,7 @@ impl Decoder {
             _ if id == 0 || i32::try_from(id).is_err() => return Ok(None),
             _ => {}
         }
+
         let mut text = self.registry.schema_by_id(id)?;
         // The wait is rare, so that a topic of damaged messages is still read quickly.
         if text.is_none() && self.waited_at.is_none_or(|time| time.elapsed() > ABSENCE_TTL) {
@@ -145,10 +147,12 @@ impl Decoder {
             text = self.registry.schema_by_id(id)?;
             self.waited_at = text.is_none().then(Instant::now);
         }
+
         let codec = text.map(|text| self.registry.compile(id, &text)).transpose()?.map(Arc::new);
         if self.cache.len() >= MAX_CACHED_IDS {
             self.cache.clear();
         }
+
         self.cache.insert(id, codec.clone().map_or_else(|| Cached::AbsentAt(Instant::now()), Cached::Codec));
         Ok(codec)
     }
@@ -184,5 +188,6 @@ fn convert(
             typed_json::write::json(payload, json);
         }
     }
+
     Ok(())
 }

@@ -54,6 +54,7 @@ impl SchemaFile {
             }
             versions.insert(name, version.ok_or_else(|| absent(name))?.number);
         }
+
         let text = self.with_references(&self.text, &versions);
         // Looking first lets a client without the right to write use a schema that exists.
         match registry.look_up(subject, &text)? {
@@ -98,6 +99,7 @@ fn read_imports(
         if protobuf::is_builtin(&name) || seen.contains(&name) {
             continue;
         }
+
         let is_relative = Path::new(&name).components().all(|part| matches!(part, Component::Normal(_)));
         let absolute_path = std::path::absolute(path).map_err(|error| invalid_file(path, &error))?;
         let found = absolute_path
@@ -108,14 +110,17 @@ fn read_imports(
         let found = found.ok_or_else(|| {
             invalid_file(path, &format!("the import {name} is not in its directory or one above it"))
         })?;
+
         seen.push(name.clone());
         if seen.len() > MAX_REFERENCES {
             return Err(invalid_file(path, &format!("more than {MAX_REFERENCES} imports")));
         }
+
         let text = read_text(&found)?;
         read_imports(&found, &text, seen, imports)?;
         imports.push((name, text));
     }
+
     Ok(())
 }
 
@@ -215,6 +220,7 @@ impl Encoder {
             Writer::Avro(schema) => (schema.columns(), schema.is_string()),
             Writer::Protobuf(message_type) => (message_type.columns(), false),
         };
+
         let mut json = Vec::new();
         match &columns[..] {
             [(name, _)] => {
@@ -226,6 +232,7 @@ impl Encoder {
             _ if is_string => typed_json::write::text(key, &mut json),
             _ => typed_json::write::json(key, &mut json),
         }
+
         self.encode(&json, out).map_err(|reason| format!("the key: {reason}"))
     }
 }

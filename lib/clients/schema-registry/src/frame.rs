@@ -30,6 +30,7 @@ pub(crate) fn read_indexes(payload: &mut &[u8], indexes: &mut Vec<usize>) -> Opt
         }
         _ => return None,
     }
+
     Some(())
 }
 

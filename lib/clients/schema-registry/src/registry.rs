@@ -173,6 +173,7 @@ impl Registry {
                     format!("a schema has more than {MAX_REFERENCES} references"),
                 ));
             }
+
             // Old messages need their schemas even after a soft deletion.
             let path = format!("/subjects/{}/versions/{version}?deleted=true", percent_encode(subject, ""));
             let referenced: SchemaText = self.find(&path, None)?.ok_or_else(|| {
@@ -184,6 +185,7 @@ impl Registry {
             self.fetch_references(&referenced, seen, references)?;
             references.push((name.clone(), referenced.schema));
         }
+
         Ok(())
     }
 
@@ -201,6 +203,7 @@ impl Registry {
                 .body(serde_json::to_vec(body).unwrap_or_default()),
         };
         let request = request.header("accept", &format!("{CONTENT_TYPE}, application/json"));
+
         let retry = Retry::new(Duration::from_millis(200), Duration::from_secs(5))
             .stop(&*self.stop)
             .timeout(self.timeout);
@@ -215,9 +218,11 @@ impl Registry {
                 serde_json::from_slice(&response.bytes(MAX_RESPONSE_BYTES)?).unwrap_or_default();
             Ok(Err((status, body)))
         });
+
         let failure = |code, kind, cause: &dyn std::fmt::Display| {
             FailureReason::new(code, kind, format!("asking {url}: {cause}"))
         };
+
         match result {
             Ok(Ok(found)) => Ok(Some(found)),
             Ok(Err((404, body))) if NOT_FOUND_CODES.contains(&body.error_code) => Ok(None),

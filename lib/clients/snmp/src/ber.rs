@@ -51,9 +51,11 @@ impl<'a> Reader<'a> {
             }
             _ => return Err(Error("a value has no length")),
         };
+
         if length > self.unread_range.len() {
             return Err(Error("a value is longer than the message"));
         }
+
         let end = self.unread_range.start + length;
         let content_reader = Self { message: self.message, unread_range: self.unread_range.start..end };
         self.unread_range.start = end;
@@ -106,6 +108,7 @@ pub(crate) fn encode(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let length = parts.iter().map(|part| part.len()).sum::<usize>();
     let mut bytes = Vec::with_capacity(length + 6);
     bytes.push(tag);
+
     let length_bytes = length.to_be_bytes();
     match length {
         0..=0x7f => bytes.push(length_bytes[7]),
@@ -116,6 +119,7 @@ pub(crate) fn encode(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     for part in parts {
         bytes.extend_from_slice(part);
     }
+
     bytes
 }
 

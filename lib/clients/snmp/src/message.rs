@@ -112,6 +112,7 @@ mod tests {
                 bindings,
             })
         });
+
         let trap = (any::<[u8; 4]>(), any::<u16>(), any::<u32>(), bindings());
         let trap = trap.prop_map(move |(address, specific, ticks, bindings)| {
             let enterprise = oid();

@@ -49,10 +49,12 @@ impl Oid {
                 arcs.push(u32::try_from(first_arc).unwrap_or_default());
                 arc -= first_arc * 40;
             }
+
             let arc_u32 = u32::try_from(arc);
             arcs.push(arc_u32.map_err(|_| Error("an object identifier has a number that is too large"))?);
             arc = 0;
         }
+
         if bytes.is_empty() {
             // Treat empty content as 0.0, the usual encoding of a null OID.
             return Ok(Self(vec![0, 0]));
@@ -72,6 +74,7 @@ impl Oid {
             [packed_first_arcs] => (u64::from(*packed_first_arcs) * 40, &[][..]),
             [] => (0, &[][..]),
         };
+
         for arc in [packed_first_arcs].into_iter().chain(remaining_arcs.iter().map(|arc| u64::from(*arc))) {
             let groups = (1..5).take_while(|group| arc >> (7 * group) != 0).count();
             for group in (0..=groups).rev() {

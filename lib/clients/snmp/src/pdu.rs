@@ -119,11 +119,13 @@ impl V1Trap {
             _ => Ipv4Addr::UNSPECIFIED,
         };
         let generic = fields.read_integer()?;
+
         // Agents disagree on the sign of a code whose highest bit is set.
         let specific = fields.read_integer::<i64>()? & i64::from(u32::MAX);
         let specific = u32::try_from(specific).unwrap_or_default();
         let (_, ticks) = fields.read_any()?;
         let ticks = ticks.bytes().iter().fold(0, |ticks, byte| ticks << 8 | u32::from(*byte));
+
         Ok(Self {
             enterprise,
             agent_address: address,

@@ -269,6 +269,7 @@ impl LocalizedKeys {
         let (cipher, key) = self.privacy.as_ref()?;
         let [boots, time] = clock.map(u32::to_be_bytes);
         let iv: [u8; 16] = [&boots[..], &time, &salt].concat().try_into().ok()?;
+
         match cipher {
             PrivacyProtocol::Des => des_cbc(key, salt, data, decrypt),
             PrivacyProtocol::Aes128 => aes_cfb::<aes::Aes128>(key, iv, data, decrypt),
@@ -298,6 +299,7 @@ where
             *byte = output;
         }
     }
+
     Some(())
 }
 
@@ -311,6 +313,7 @@ fn des_cbc(key: &[u8], salt: [u8; 8], data: &mut Vec<u8>, decrypt: bool) -> Opti
     if decrypt && !data.len().is_multiple_of(8) {
         return None;
     }
+
     data.resize(data.len().next_multiple_of(8), 0);
     for bytes in data.as_chunks_mut::<8>().0 {
         let mut block: Block<des::Des> = Array(*bytes);
@@ -328,8 +331,10 @@ fn des_cbc(key: &[u8], salt: [u8; 8], data: &mut Vec<u8>, decrypt: bool) -> Opti
             cipher.encrypt_block(&mut block);
             chain = block.0;
         }
+
         bytes.copy_from_slice(&block);
     }
+
     Some(())
 }
 

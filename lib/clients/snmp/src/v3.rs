@@ -81,6 +81,7 @@ impl V3Message {
         if message_reader.read_integer::<u8>()? != V3 {
             return Err(Error("it has another version"));
         }
+
         let mut global_data = message_reader.read_tagged(ber::SEQUENCE)?;
         let id = global_data.read_integer()?;
         let _max_size = global_data.read_integer::<i64>()?;
@@ -88,6 +89,7 @@ impl V3Message {
         if global_data.read_integer::<i64>()? != USM_SECURITY_MODEL {
             return Err(Error("unsupported security model"));
         }
+
         let mut security_parameters =
             message_reader.read_tagged(ber::OCTET_STRING)?.read_tagged(ber::SEQUENCE)?;
         let engine = security_parameters.read_octet_string()?;
@@ -96,6 +98,7 @@ impl V3Message {
         let user = security_parameters.read_octet_string()?;
         let mac_range = security_parameters.read_tagged(ber::OCTET_STRING)?.range();
         let salt = security_parameters.read_octet_string()?;
+
         let payload_range = match flags & PRIV_FLAG {
             0 => message_reader.range(),
             _ => message_reader.read_tagged(ber::OCTET_STRING)?.range(),
@@ -140,11 +143,13 @@ impl V3Message {
         if !self.is_signed() || keys.has_privacy() && !self.is_encrypted() {
             return Err(SecurityError::LevelTooLow);
         }
+
         let before_mac = &bytes[..self.mac_range.start];
         let after_mac = &bytes[self.mac_range.end..];
         if !keys.verify(&[before_mac, &keys.mac_placeholder(), after_mac], &bytes[self.mac_range.clone()]) {
             return Err(SecurityError::WrongDigest);
         }
+
         let payload = &bytes[self.payload_range.clone()];
         if !self.is_encrypted() {
             return Ok(ScopedPdu::decode(payload)?);
@@ -152,6 +157,7 @@ impl V3Message {
         if !keys.has_privacy() {
             return Err(SecurityError::MissingKey);
         }
+
         let mut payload = payload.to_vec();
         let salt = self.salt.as_slice().try_into().map_err(|_| SecurityError::DecryptionFailed)?;
         keys.apply_cipher([self.header.engine_boots, self.header.engine_time], salt, &mut payload, true)
@@ -183,9 +189,11 @@ impl ScopedPdu {
             flags |= PRIV_FLAG;
             payload = octets(&payload);
         }
+
         if !matches!(self.pdu.kind, PduType::Response | PduType::Trap | PduType::Report) {
             flags |= REPORTABLE_FLAG;
         }
+
         let max_message_size = integer(65_507);
         let global_data = [
             &integer(header.message_id.into()),
@@ -248,6 +256,7 @@ mod tests {
             (message.header.message_id, message.header.engine_time, message.is_encrypted()),
             (5, 99, true)
         );
+
         let open_with = |keys: Option<LocalizedKeys>| message.open(&bytes, keys.as_ref());
         assert_eq!(open_with(Some(correct_keys.clone())), Ok(scoped_pdu()));
         assert_eq!(open_with(Some(keys("authpasz", Some("privpass")))), Err(SecurityError::WrongDigest));

@@ -93,6 +93,7 @@ impl Value {
     fn decode_strict(tag: u8, value: &Reader) -> Result<Self> {
         let read_u32 =
             || u32::try_from(value.decode_unsigned()?).map_err(|_| Error("a number is out of its range"));
+
         // Counters and clocks wrap, so the lower 32 bits of a wider one are right. net-snmp keeps them too.
         let read_wrapping =
             || value.bytes().last_chunk().map_or_else(read_u32, |bytes| Ok(u32::from_be_bytes(*bytes)));

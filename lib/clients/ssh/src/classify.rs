@@ -104,10 +104,12 @@ mod tests {
         let changed_key_log =
             "@    WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED!     @\nHost key verification failed.\n";
         assert_eq!(parse_failure(changed_key_log), Some(SshError::HostKey));
+
         let denied_log = "root@10.77.0.21: Permission denied (publickey).\n";
         assert_eq!(parse_failure(denied_log), Some(SshError::Auth));
         let reset_log = "kex_exchange_identification: read: Connection reset by peer\nConnection reset by 10.77.0.21 port 22\n";
         assert_eq!(parse_failure(reset_log), Some(SshError::HungUp));
+
         let unresponsive_log = "Timeout, server 10.77.0.21 not responding.\n";
         assert_eq!(parse_failure(unresponsive_log), Some(SshError::Dropped));
         assert_eq!(

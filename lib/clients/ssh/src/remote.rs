@@ -20,6 +20,7 @@ pub fn expand_placeholders(arg: &str, host: &HostEntry) -> Result<String, String
             remaining_input = &after[length..];
             continue;
         }
+
         let (name, after) = tail.split_once('}').unwrap_or_default();
         match lookup_placeholder(name, host) {
             PlaceholderLookup::Found(value) => {
@@ -34,6 +35,7 @@ pub fn expand_placeholders(arg: &str, host: &HostEntry) -> Result<String, String
             }
         }
     }
+
     expanded_arg.push_str(remaining_input);
     Ok(expanded_arg)
 }

@@ -81,6 +81,7 @@ impl Api {
         if login.is_none() && token.is_none() {
             return Err(Error::NoLogin);
         }
+
         // The way to send the token differs between Zabbix versions, so the HTTP client must not add it.
         let client = Client::new(&Options { token: None, ..options })?.with_stop(&retry_policy.stop);
         let url = format!("{url}/api_jsonrpc.php");
@@ -91,6 +92,7 @@ impl Api {
         if api.version < (6, 0) {
             return Err(Error::Rejected(format!("Zabbix {version}: only 6.0 and later are supported")));
         }
+
         api.token = match login {
             None => token.map_or(Token::None, Token::Api),
             Some((user, password)) => {
@@ -144,9 +146,11 @@ impl Api {
                 body["auth"] = token.clone().into();
             }
         }
+
         let deadline = deadline.min(self.retry_policy.deadline);
         let response = self.client.send(&request.body(body.to_string()), deadline)?.error_for_status()?;
         let response: RpcResponse = response.json(MAX_RESPONSE_BYTES)?;
+
         match (response.result, response.error) {
             (_, Some(RpcError { message, data })) => {
                 Err(Error::Rejected(if data.is_empty() { message } else { data }))

@@ -22,6 +22,7 @@ pub fn find_rejected<T, E>(
             ranges.push((range.start..middle, rejected_left));
         }
     }
+
     Ok(indexes)
 }
 

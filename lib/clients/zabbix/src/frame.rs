@@ -39,6 +39,7 @@ pub fn encode_frame(json: &[u8], compress: bool) -> io::Result<Vec<u8>> {
         frame.extend([0; 4]);
         frame.extend(json);
     }
+
     Ok(frame)
 }
 
@@ -50,14 +51,17 @@ pub fn read_frame(stream: &mut impl Read) -> Result<Vec<u8>> {
     let malformed_response_error = |message: &str| Error::MalformedResponse(message.to_owned());
     let mut header = [0; 13];
     stream.read_exact(&mut header)?;
+
     let flags = header[4];
     if !header.starts_with(ZABBIX_MAGIC) || flags & FLAG_PROTOCOL == 0 || flags & FLAG_LARGE != 0 {
         return Err(malformed_response_error("not a Zabbix server"));
     }
+
     let length = u32::from_le_bytes([header[5], header[6], header[7], header[8]]).into();
     if length > MAX_RESPONSE_BYTES {
         return Err(malformed_response_error("longer than 1 MiB"));
     }
+
     let mut body = Vec::new();
     let bytes_read = stream.take(length).read_to_end(&mut body)?;
     if bytes_read as u64 != length {
@@ -66,6 +70,7 @@ pub fn read_frame(stream: &mut impl Read) -> Result<Vec<u8>> {
     if flags & FLAG_COMPRESSED == 0 {
         return Ok(body);
     }
+
     let mut payload = Vec::new();
     let inflate_result = ZlibDecoder::new(&*body).take(MAX_RESPONSE_BYTES + 1).read_to_end(&mut payload);
     if inflate_result.is_err() || payload.len() as u64 > MAX_RESPONSE_BYTES {
@@ -136,6 +141,7 @@ impl Counts {
         if response != "success" {
             return Err(Error::Rejected(if info.is_empty() { response } else { info }));
         }
+
         let parse_count = |name: &str| -> Option<usize> {
             let part = info.split(';').find_map(|part| part.trim().strip_prefix(name))?;
             part.trim().parse().ok()

@@ -48,6 +48,7 @@ impl FromStr for Template {
             segments.push(segment);
             unparsed_text = rest;
         }
+
         segments.push(Segment::Text(unparsed_text.to_owned()));
         segments.retain(|segment| *segment != Segment::Text(String::new()));
         Ok(Self(segments))
@@ -117,6 +118,7 @@ impl KeyTemplate {
                 "`{item_key}` is not a valid key name: use letters, digits, `_`, `-` and `.`"
             ));
         }
+
         for (index, (template, in_quotes)) in self.parameters.iter().enumerate() {
             let parameter_text = template.render(&field);
             item_key.push(if index == 0 { '[' } else { ',' });
@@ -129,6 +131,7 @@ impl KeyTemplate {
                 format!("`{parameter_text}` cannot be part of a key: it needs quotes and ends in a backslash")
             })?;
         }
+
         if !self.parameters.is_empty() {
             item_key.push(']');
         }
@@ -168,6 +171,7 @@ mod tests {
         ] {
             assert_eq!(quote_parameter(text).as_deref(), Some(key));
         }
+
         assert_eq!(quote_parameter("a,\\"), None);
     }
 

@@ -53,6 +53,7 @@ fn parse(mut text: &[u8]) -> Option<Vec<(String, String)>> {
         if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c)) {
             return None;
         }
+
         text = &rest[1..];
         let mut value = Vec::new();
         let is_last = loop {
@@ -69,6 +70,7 @@ fn parse(mut text: &[u8]) -> Option<Vec<(String, String)>> {
             value.push(byte);
             text = &text[length..];
         };
+
         attributes.push((name.to_owned(), String::from_utf8(value).ok()?));
         if is_last {
             return Some(attributes);
@@ -94,6 +96,7 @@ impl fmt::Display for DistinguishedName {
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -112,6 +115,7 @@ mod tests {
         {
             builder.append_entry_by_text(name, value).unwrap();
         }
+
         let name = DistinguishedName::from_x509(&builder.build());
         let matches = |text: &str| text.parse::<DistinguishedName>().unwrap() == name;
         assert_eq!(name.to_string(), r"CN=Zabbix server,emailAddress=a\+b@c,O=Müller\, Söhne,DC=lan");

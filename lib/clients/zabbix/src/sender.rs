@@ -53,6 +53,7 @@ impl Sender {
             let reply = response.and_then(|response| Reply::parse(&response, value_count));
             return reply.map_err(|error| vec![(proxy.to_string(), error)]);
         }
+
         let mut failures = Vec::new();
         for index in 0..self.servers.len() {
             let (host, port) = &self.servers[index];
@@ -67,6 +68,7 @@ impl Sender {
                 break;
             }
         }
+
         // Put retryable errors last, because the last error decides whether the caller retries.
         failures.sort_by_key(|(_, error)| error.kind() == FaultKind::Unavailable);
         Err(failures)

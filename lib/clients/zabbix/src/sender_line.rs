@@ -17,6 +17,7 @@ pub fn split_fields(line: &str, count: usize) -> Option<Vec<String>> {
         fields.push(field);
         rest = tail;
     }
+
     if rest.trim_matches(BLANKS).is_empty() { Some(fields) } else { None }
 }
 

@@ -64,6 +64,7 @@ impl Tls {
                 builder.set_verify(SslVerifyMode::NONE);
                 builder.set_max_proto_version(Some(SslVersion::TLS1_2))?;
                 builder.set_cipher_list(PSK_CIPHERS)?;
+
                 builder.set_psk_client_callback(move |_, _, identity_buffer, key_buffer| {
                     // The identity needs one more byte for its terminating NUL.
                     if identity.len() >= identity_buffer.len() || key.len() > key_buffer.len() {
@@ -82,6 +83,7 @@ impl Tls {
                 builder.set_verify_callback(SslVerifyMode::NONE, move |is_valid, context| {
                     identity.continue_verification(is_valid, context)
                 });
+
                 if let Trust::Ca(pem) = &server.trust {
                     let mut store = X509StoreBuilder::new()?;
                     // Any certificate of the file is trusted, not only a root.
@@ -91,6 +93,7 @@ impl Tls {
                     }
                     builder.set_cert_store(store.build());
                 }
+
                 if let Some(pem) = client_identity {
                     let mut chain = X509::stack_from_pem(pem)?.into_iter();
                     if let Some(leaf) = chain.next() {
@@ -104,6 +107,7 @@ impl Tls {
                 }
             }
         }
+
         Ok(builder)
     }
 }
@@ -134,6 +138,7 @@ pub(crate) fn handshake<S: Read + Write + fmt::Debug>(
     if let Tls::Certificates { server, .. } = tls {
         server.check(stream.ssl(), host)?;
     }
+
     Ok(stream)
 }
 

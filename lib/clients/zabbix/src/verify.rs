@@ -58,6 +58,7 @@ impl ServerIdentity {
         let refuse = |problem: String, hint: String| {
             Err(Error::Certificate { message: format!("the certificate of `{subject}` {problem}"), hint })
         };
+
         match (&self.trust, connection.verify_result()) {
             (Trust::Fingerprints(pinned), _) if !pinned.contains(&fingerprint) => {
                 let problem = format!("is not the pinned one: its SHA-256 fingerprint is {fingerprint}");
@@ -89,6 +90,7 @@ impl ServerIdentity {
                 };
             }
         }
+
         for (field, found, required) in
             [("issuer", &issuer, &self.issuer), ("subject", &subject, &self.subject)]
         {

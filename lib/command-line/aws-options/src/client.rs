@@ -79,6 +79,7 @@ impl ServiceClient {
         if options.endpoint.is_none() && self.custom_endpoint().is_some() {
             return None;
         }
+
         let sts = Service::new(aws::STS, options).ok()?.with_timeout(STS_TIMEOUT);
         let is_throttled = |error: &ApiError| error.class == ErrorClass::Throttled;
         let identity =
@@ -124,6 +125,7 @@ impl ServiceClient {
         let (response_token, request_token) = self.service.pagination_fields();
         let mut body = body.clone();
         let mut items = Vec::new();
+
         loop {
             let page = self.call(operation, &body)?;
             items.append(&mut aws::parse_optional_field(operation, &page, list_field)?);

@@ -147,6 +147,7 @@ impl AwsArgs {
         credentials: Option<&Arc<CredentialsProvider>>,
     ) -> Result<Session> {
         const REGION_CONTEXT: &str = "looking for the region";
+
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let config = SharedConfig::load(variables, self.credentials_file.as_deref())
@@ -166,6 +167,7 @@ impl AwsArgs {
         if region.is_none() && is_required {
             region = aws::instance_region(&config, request_timeout).context(REGION_CONTEXT)?;
         }
+
         let region =
             region.or_else(|| if is_required { None } else { Some("us-east-1".to_owned()) }).ok_or_else(
                 || Error::invalid(REGION_CONTEXT, "no region given").hint("--region NAME, or AWS_REGION"),

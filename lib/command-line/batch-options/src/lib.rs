@@ -127,6 +127,7 @@ impl IntoArgs {
             let message = format!("{} for the command of --into", describe_pending(batches, rows));
             return Err(Error::invalid(context, message).hint("use --into again; --into cat prints them"));
         }
+
         let settings = SpoolSettings {
             commands: self.commands.clone(),
             max_batch_bytes: self.roll_bytes.bytes,
@@ -148,12 +149,14 @@ pub fn finish(spool: Spool, state: &impl Serialize, stop: &StopSignal, is_endles
     let DeliverySummary { mut failures, pending_batches, pending_rows, loss } =
         spool.finish(state).context("handing over")?;
     loss.inspect(loss::report);
+
     // The last failure decides the exit status; a retryable one takes precedence.
     failures.sort_by_key(|failure| failure.error.kind() == FaultKind::Unavailable);
     let last_failure = failures.pop();
     for CommandFailure { command, error } in failures {
         cli::warn(format!("handing over to {command}: {error}"));
     }
+
     let pending_note = format!("{} for the next run", describe_pending(pending_batches, pending_rows));
     let error = match last_failure {
         None if pending_batches == 0 => return Ok(()),

@@ -153,6 +153,7 @@ impl<'a> Sink<'a> {
         if let (Err(_), Err(spool_error)) = (&result, &spool_result) {
             cli::warn(spool_error.to_string());
         }
+
         result.and(spool_result)
     }
 

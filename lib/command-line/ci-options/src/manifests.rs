@@ -60,6 +60,7 @@ impl ManifestArgs {
                 Input::File(path) if path.is_dir() => manifests_below(path)?,
                 _ => vec![input.clone()],
             };
+
             for input in inputs {
                 let name = input.to_string();
                 // A file that is named twice is edited once.
@@ -70,6 +71,7 @@ impl ManifestArgs {
                 }
             }
         }
+
         Ok(manifest_files)
     }
 }
@@ -92,9 +94,11 @@ fn manifests_below(directory: &Path) -> Result<Vec<Input>> {
             }
         }
     }
+
     if manifest_paths.is_empty() {
         return Err(Error::invalid(context, "no *.yaml, *.yml or *.json in it"));
     }
+
     manifest_paths.sort();
     Ok(manifest_paths.into_iter().map(Input::File).collect())
 }
@@ -203,12 +207,14 @@ impl FileEdit<'_> {
         let Some(file) = &self.original.file else {
             return Err(Error::invalid(context, "standard input cannot be changed: give a file"));
         };
+
         // Replace the target of a symbolic link, not the link.
         let path = fs::canonicalize(file).context(&context)?;
         let _lock = files::EditLock::acquire(&[&path]).context(&context)?;
         if files::read(&path, MAX_FILE_BYTES).context(&context)? != self.original.content.as_bytes() {
             return Err(Error::unavailable(context, "another program has changed it since it was read"));
         }
+
         let attributes = files::Attributes::from_path(&path).context(&context)?;
         files::replace(&path, self.new_content.as_bytes(), &attributes).context(context)
     }
@@ -226,6 +232,7 @@ mod tests {
         for name in ["b/z.yml", "a.yaml", "notes.txt"] {
             fs::write(path(name), "\u{feff}a: 1\n").unwrap();
         }
+
         let files =
             ManifestArgs { files: vec![Input::File(path("a.yaml")), Input::File(directory.path().into())] };
         let manifest_files = files.read_to_edit().unwrap();

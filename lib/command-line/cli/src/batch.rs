@@ -80,6 +80,7 @@ impl BatchId {
         if held_number >= self.previous_number() {
             return Ok(());
         }
+
         let reason = format!(
             "the target lacks the batches {} to {} of its source: it is new, or was rolled back or emptied",
             held_number + 1,

@@ -74,12 +74,14 @@ impl BatchState {
             });
             state.or_else(|error| recover(file, error).map(|()| None))
         };
+
         let pending_state = load(&next_path)?;
         let committed_state = load(path)?;
         let is_acknowledged = pending_state.as_ref().is_some_and(|(saved_batch, _)| saved_batch != batch);
         if is_acknowledged {
             std::fs::rename(&next_path, path).context(RESUME_CONTEXT)?;
         }
+
         let state = if is_acknowledged { pending_state } else { committed_state };
         Ok((Self { next_path, batch: batch.clone(), _lock: lock }, state.map(|(_, state)| state)))
     }
@@ -107,6 +109,7 @@ fn read_state(path: &Path) -> Result<Option<(BatchId, Vec<u8>)>> {
     if !path.try_exists().context(&context)? {
         return Ok(None);
     }
+
     let mut content = files::read(path, MAX_STATE_BYTES).context(&context)?;
     let header_end = content.iter().position(|byte| *byte == b'\n').map_or(0, |header_end| header_end + 1);
     let state = content.split_off(header_end);
@@ -115,9 +118,11 @@ fn read_state(path: &Path) -> Result<Option<(BatchId, Vec<u8>)>> {
     if header.version > STATE_VERSION {
         return Err(Error::invalid(context, format!("version {} is not supported", header.version)));
     }
+
     if header.sha256 != files::sha256_hex(&state) {
         return Err(Error::invalid(context, "it was changed or truncated since it was written"));
     }
+
     let batch = header.batch.parse().map_err(|reason: String| Error::invalid(context, reason))?;
     Ok(Some((batch, state)))
 }
@@ -131,6 +136,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("state");
         let batch = |number| BatchId { stream: "s".to_owned(), number };
+
         // Each case: the batch number, the state that it must find, and the state that it saves.
         for (number, before, after) in [
             (1, None, Some("half")),
@@ -146,6 +152,7 @@ mod tests {
                 state.save(after.as_bytes()).unwrap();
             }
         }
+
         let other_stream_batch = BatchId { stream: "t".to_owned(), number: 5 };
         assert_eq!(BatchState::open(&path, &other_stream_batch).unwrap_err().status(), 2);
         std::fs::write(&path, "{}").unwrap();

@@ -43,6 +43,7 @@ impl Input {
         let Some(beside) = self.directory().map(|directory| directory.join(path)) else {
             return path.to_owned();
         };
+
         let is_missing = |file: &Path| file.try_exists().is_ok_and(|exists| !exists);
         let has_beside = !is_missing(&beside);
         let has_working = Path::new(path).exists();
@@ -52,6 +53,7 @@ impl Input {
         if has_working && is_same(Path::new(path), &beside) {
             return path.to_owned();
         }
+
         if has_working && beside.is_file() {
             warn_once(
                 format!("{self}: {path} means {}, not the file of the working directory", beside.display()),

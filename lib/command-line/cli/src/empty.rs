@@ -14,6 +14,7 @@ pub(crate) fn reject_empty_values(command: &Command, matches: &ArgMatches) -> Re
     for arg in command.get_arguments().filter(|arg| !accepts_empty(arg)) {
         let id = arg.get_id().as_str();
         let Ok(Some(mut occurrences)) = matches.try_get_raw_occurrences(id) else { continue };
+
         // A list such as `a,b,` has an empty item and is not empty; each positional value is an argument.
         let is_list = arg.get_value_delimiter().is_some();
         let has_empty = occurrences.any(|mut values| {
@@ -23,12 +24,14 @@ pub(crate) fn reject_empty_values(command: &Command, matches: &ArgMatches) -> Re
                 values.any(OsStr::is_empty)
             }
         });
+
         if has_empty && matches.value_source(id) == Some(ValueSource::CommandLine) {
             let name = arg.get_long().map_or_else(|| arg.to_string(), |long| format!("--{long}"));
             return Err(Error::invalid("reading arguments", format!("{name} is empty"))
                 .hint("check that the variable is set, or leave the argument out"));
         }
     }
+
     match matches.subcommand().and_then(|(name, matches)| Some((command.find_subcommand(name)?, matches))) {
         Some((subcommand, matches)) => reject_empty_values(subcommand, matches),
         None => Ok(()),

@@ -74,6 +74,7 @@ pub fn main_with<A: Parser>(
     let argv: Vec<OsString> = std::env::args_os().collect();
     message::init(LogSettings { tool: tool.name, reads: tool.reads, ..scan_log_settings(&argv) });
     process::limit_shutdown(|| message::error("interrupted: the current step did not end in time", None));
+
     match parse_and_run(tool, argv.clone(), adapt, run) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
@@ -102,6 +103,7 @@ fn parse_and_run<A: Parser>(
     if let Some(generated_text) = schema_or_generated_text(tool, &command, &argv)? {
         return print_text(&generated_text);
     }
+
     // Arguments can be added only before a command has parsed anything.
     let unbuilt = if argv.iter().any(|arg| arg == "-h" || arg == "--help" || arg == "help") {
         Some(command.clone())
@@ -119,6 +121,7 @@ fn parse_and_run<A: Parser>(
         }
         Err(error) => return Err(usage_error(&command, tool.source, &argv, &error)),
     };
+
     empty::reject_empty_values(&command, &matches)?;
     let args =
         A::from_arg_matches(&matches).map_err(|error| usage_error(&command, tool.source, &argv, &error))?;
@@ -128,12 +131,15 @@ fn parse_and_run<A: Parser>(
         } else {
             matches.get_raw("format").is_some_and(|mut values| values.next() == Some("text".as_ref()))
         };
+
     if message::shows_progress() {
         crate::progress::start(tool.name);
     }
+
     let mut out = Out::new(if is_text { Format::Text } else { Format::Json });
     let run_result = run(&args, &mut out);
     crate::Progress::stop();
+
     // Flush first, so that records printed before a failure precede its message.
     let flush_result = out.flush();
     let answer = run_result?;
@@ -169,6 +175,7 @@ fn build_command<A: Parser>(tool: &Tool, argv: &[OsString]) -> Command {
         .about(tool.about)
         .version(tool.version)
         .after_long_help(footer);
+
     // A command may define a common option itself, such as a --format with more formats than `json` and
     // `text`.
     let defined_ids: Vec<_> = command.get_arguments().map(|arg| arg.get_id().clone()).collect();
@@ -259,6 +266,7 @@ fn schema_or_generated_text(tool: &Tool, command: &Command, argv: &[OsString]) -
         }
         _ => return Ok(None),
     };
+
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut operands::document(command.clone()), tool.name, &mut script);
     Ok(Some(String::from_utf8_lossy(&script).into_owned()))

@@ -22,11 +22,13 @@ pub(crate) fn parse_blocks(source: &str) -> Vec<Block<'_>> {
         .map_while(|line| line.strip_prefix("//!"))
         .map(|line| line.trim_prefix(' '))
         .peekable();
+
     let mut blocks = Vec::new();
     while let Some(line) = lines.next() {
         if line.is_empty() {
             continue;
         }
+
         if let Some(name) = line.strip_prefix("# ") {
             blocks.push(Block::Section(name));
         } else if line.starts_with("```") {
@@ -48,6 +50,7 @@ pub(crate) fn parse_blocks(source: &str) -> Vec<Block<'_>> {
             });
         }
     }
+
     blocks
 }
 

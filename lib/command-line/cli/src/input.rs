@@ -70,6 +70,7 @@ impl Input {
         if let Some(default) = self.default_document() {
             return default.parse_document_with_limit(limit_bytes, parse);
         }
+
         let document_text = self.read_text(limit_bytes)?;
         parse(&document_text).map_err(|problems| match ForeignFormat::detect_text(&document_text) {
             _ if document_text.starts_with("{\"record\":") => {
@@ -212,6 +213,7 @@ impl<T: DeserializeOwned> Iterator for Records<T> {
             let mut line = Vec::new();
             self.line_number += 1;
             let context = format!("reading {} line {}", self.name, self.line_number);
+
             match self.lines.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
                 Err(error) => return Some(Err(error).context(context)),
                 Ok(0) => return None,

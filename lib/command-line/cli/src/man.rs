@@ -21,6 +21,7 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
         escape_roff(name),
         escape_roff(&about),
     );
+
     let subcommands = collect_subcommands(name, command);
     if subcommands.is_empty() || !command.is_subcommand_required_set() {
         write_synopsis(&mut page, name, command);
@@ -28,6 +29,7 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
     for (invocation, subcommand) in &subcommands {
         write_synopsis(&mut page, invocation, subcommand);
     }
+
     page.push_str(".SH DESCRIPTION\n");
     let blocks = parse_blocks(source);
     let first_section =
@@ -37,12 +39,14 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
     for block in prose {
         write_block(&mut page, block);
     }
+
     page.push_str(".SH OPTIONS\n");
     write_options(&mut page, command, false);
     for (invocation, subcommand) in &subcommands {
         let about = subcommand.get_about().map_or_default(ToString::to_string);
         let _ = write!(page, ".TP\n\\fB{}\\fR\n{}\n", escape_roff(invocation), render_sentence(&about));
     }
+
     let all_invocations: Vec<&str> = subcommands.iter().map(|(invocation, _)| invocation.as_str()).collect();
     for (invocations, options_roff) in group_options(&subcommands) {
         let invocations = if invocations == all_invocations && all_invocations.len() > 1 {
@@ -52,6 +56,7 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
         };
         let _ = write!(page, ".SS \"{}\"\n{options_roff}", escape_roff(&invocations));
     }
+
     page.push_str(".SS \"Common options\"\n");
     write_options(&mut page, command, true);
     for block in sections {
@@ -62,12 +67,14 @@ pub(crate) fn render_page(command: &Command, source: &str) -> String {
             ".SH EXIT STATUS\n0 yes; 1 no; 2 invalid arguments or input; 3 unavailable: try again.\nSee\n.BR bareplane (7).\n",
         );
     }
+
     if !examples.is_empty() {
         page.push_str(".SH EXAMPLES\n");
         for block in examples {
             write_block(&mut page, block);
         }
     }
+
     page.push_str(".SH SEE ALSO\n.BR bareplane (7)\n");
     page
 }
@@ -86,6 +93,7 @@ fn collect_subcommands<'a>(invocation: &str, command: &'a Command) -> Vec<(Strin
         }
         subcommands.extend(nested_subcommands);
     }
+
     subcommands
 }
 
@@ -101,9 +109,11 @@ fn write_synopsis(page: &mut String, name: &str, command: &Command) {
             );
         }
     }
+
     if specific_args(command).any(|arg| !arg.is_positional()) {
         line.push_str(" [\\fIOPTIONS\\fR]");
     }
+
     for arg in specific_args(command).filter(|arg| arg.is_positional()) {
         let operand = format!("\\fI{}\\fR", escape_roff(&value_name(arg)));
         let ellipsis = if arg.get_num_args().is_some_and(|n| n.max_values() > 1) { "..." } else { "" };
@@ -115,6 +125,7 @@ fn write_synopsis(page: &mut String, name: &str, command: &Command) {
             write!(line, " [{operand}]{ellipsis}")
         };
     }
+
     if !page.ends_with(".SH SYNOPSIS\n") {
         page.push_str(".br\n");
     }
@@ -154,6 +165,7 @@ fn group_options<'v>(subcommands: &'v [(String, &Command)]) -> Vec<(Vec<&'v str>
             }
         }
     }
+
     let mut groups: Vec<(Vec<&str>, String)> = Vec::new();
     for (option_roff, invocations) in options {
         match groups.iter_mut().find(|(existing, _)| *existing == invocations) {
@@ -161,6 +173,7 @@ fn group_options<'v>(subcommands: &'v [(String, &Command)]) -> Vec<(Vec<&'v str>
             None => groups.push((invocations, option_roff)),
         }
     }
+
     // The options that the most subcommands share come first.
     groups.sort_by_key(|(invocations, _)| std::cmp::Reverse(invocations.len()));
     groups
@@ -181,6 +194,7 @@ fn render_option(arg: &Arg) -> String {
     if let Some(long) = arg.get_long() {
         names.push(format!("\\fB\\-\\-{}\\fR", escape_roff(long)));
     }
+
     let aliases = arg.get_visible_aliases().unwrap_or_default();
     names.extend(aliases.iter().map(|name| format!("\\fB\\-\\-{}\\fR", escape_roff(name))));
     let takes_value = arg.get_action().takes_values();
@@ -190,12 +204,14 @@ fn render_option(arg: &Arg) -> String {
         (false, true) => format!("{} {value_placeholder}", names.join(", ")),
         (false, false) => names.join(", "),
     };
+
     let help = arg.get_long_help().or(arg.get_help()).map_or_default(ToString::to_string);
     let mut entry = format!(".TP\n{option_syntax}\n{}\n", render_sentence(&help));
     let defaults: Vec<_> = arg.get_default_values().iter().map(|v| v.to_string_lossy()).collect();
     if takes_value && !defaults.is_empty() && !arg.is_hide_default_value_set() {
         let _ = writeln!(entry, "{}", markdown_to_roff(&format!("Default: `{}`.", defaults.join(" "))));
     }
+
     let possible_values: Vec<_> = arg.get_possible_values().iter().map(|v| v.get_name().to_owned()).collect();
     if takes_value && !possible_values.is_empty() {
         let _ = writeln!(entry, "{}", markdown_to_roff(&format!("One of: {}.", possible_values.join(", "))));
@@ -259,6 +275,7 @@ fn markdown_to_roff(markdown: &str) -> String {
                 (false, false) => rendered_word.push_str(&part),
             }
         }
+
         let line = lines.last_mut().expect("there is always a line");
         let ends_sentence = line.ends_with(['.', '?', '!', ':']) && !line.ends_with("e.g.");
         if line.is_empty() {
@@ -270,6 +287,7 @@ fn markdown_to_roff(markdown: &str) -> String {
             line.push_str(&rendered_word);
         }
     }
+
     lines.iter().map(|line| escape_line_start(line)).collect::<Vec<_>>().join("\n")
 }
 

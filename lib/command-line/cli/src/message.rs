@@ -84,6 +84,7 @@ fn log(level: &str, message: &str, hint: Option<&str>) {
             lines.push_str(&format!("hint: {}\n", to_single_line(&hint)));
         }
     }
+
     if is_journal() {
         let priority = match level {
             "error" => 3,
@@ -92,6 +93,7 @@ fn log(level: &str, message: &str, hint: Option<&str>) {
         };
         lines = lines.lines().flat_map(|line| [format!("<{priority}>{line}"), "\n".to_owned()]).collect();
     }
+
     crate::Progress::make_room();
     // If standard error is closed, there is nowhere to report that.
     let _ = InterruptibleWriter::new(std::io::stderr().lock()).write_all(lines.as_bytes());
@@ -110,6 +112,7 @@ fn is_journal() -> bool {
 /// another program has quoted it.
 fn without_private_keys(text: &str) -> String {
     const MARKER_END: &str = "PRIVATE KEY-----";
+
     let mut kept = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once(MARKER_END) {
@@ -121,6 +124,7 @@ fn without_private_keys(text: &str) -> String {
             rest = after.find("-----END ").map_or("", |end| &after[end..]);
         }
     }
+
     kept + rest
 }
 

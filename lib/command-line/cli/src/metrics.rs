@@ -54,6 +54,7 @@ impl MetricsArgs {
                 values.iter().map(|(labels, value)| (labels.iter().cloned(), *value)),
             );
         }
+
         files::replace(file, page.finish().as_bytes(), &files::Attributes::mode(0o644))
             .context("writing metrics")
     }

@@ -46,6 +46,7 @@ impl<'a> Invocation<'a> {
                 }
             }
         }
+
         found
     }
 
@@ -65,10 +66,12 @@ pub(crate) fn convert(command: Command, mut argv: Vec<OsString>) -> (Command, Ve
         let operand = std::mem::replace(&mut argv[position], format!("--{long}=").into());
         argv[position].push(operand);
     }
+
     let given = operand_for_option(invocation.command).filter(|(_, long)| invocation.has_option(long));
     let Some((id, long)) = given.map(|(operand, long)| (operand.get_id().clone(), long)) else {
         return (command, argv);
     };
+
     let subcommands = invocation.subcommands;
     (
         change_subcommand(command, &subcommands, |command| command.mut_arg(id, |operand| operand.long(long))),
@@ -104,6 +107,7 @@ fn operand_for_option(command: &Command) -> Option<(&Arg, &'static str)> {
     if find_option(command, &format!("--{long}")).is_some() {
         return None;
     }
+
     Some((operand, long))
 }
 
@@ -168,6 +172,7 @@ mod tests {
         ] {
             assert_eq!(files(line).as_deref(), Some("a"), "{line}");
         }
+
         assert_eq!(files("t lint --in a --in b").as_deref(), Some("a b"));
         assert_eq!(files("t load -").as_deref(), Some("-"));
     }

@@ -55,9 +55,11 @@ impl Out {
                 Err(error) => self.check_write(Err(error)),
             };
         }
+
         if self.is_closed {
             return Ok(());
         }
+
         let write_result = serde_json::to_writer(&mut self.sink, record)
             .map_err(io::Error::from)
             .and_then(|()| self.sink.write_all(b"\n"));
@@ -103,6 +105,7 @@ impl Out {
                 }
             }
         }
+
         Ok(())
     }
 

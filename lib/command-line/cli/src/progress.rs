@@ -56,10 +56,12 @@ pub(crate) fn start(tool: &'static str) {
     if !io::stderr().is_terminal() || std::env::var_os("TERM").is_some_and(|name| name == "dumb") {
         return;
     }
+
     let started = Instant::now();
     LINE.get_or_init(|| {
         Mutex::new(Line { activity: None, last_output: started, is_displayed: false, is_stopped: false })
     });
+
     // The command works without the thread, too.
     let _ = std::thread::Builder::new().spawn(move || {
         loop {

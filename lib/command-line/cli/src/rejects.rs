@@ -72,6 +72,7 @@ impl RejectWriter {
         let Some((batch, marker_path)) = self.batch.as_ref().filter(|_| is_writing || !self.is_clean) else {
             return Ok(());
         };
+
         let file = self.file.get_ref();
         let batch = batch.to_string();
         let context = &self.context;
@@ -82,6 +83,7 @@ impl RejectWriter {
             ),
             Err(_) => None,
         };
+
         match marker {
             Some(BatchMarker { version: 2.., .. }) => {
                 return Err(Error::invalid(
@@ -103,6 +105,7 @@ impl RejectWriter {
                     .context(context)?;
             }
         }
+
         self.batch = None;
         Ok(())
     }
@@ -154,6 +157,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("rejects");
         let line_count = || std::fs::read_to_string(&path).unwrap().lines().count();
+
         for (open, expected) in [
             (RejectWriter::append as fn(&Path) -> Result<RejectWriter>, 1),
             (RejectWriter::append, 2),
@@ -171,6 +175,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("rejects");
         let line_count = || std::fs::read_to_string(&path).unwrap().lines().count();
+
         // Each case: the batch number, the rows that it rejects, and the lines in the file afterwards.
         for (number, rows, expected) in [(1, 2, 2), (2, 3, 5), (2, 1, 3), (3, 0, 3), (4, 1, 4), (4, 0, 3)] {
             let batch = Some(BatchId { stream: "s".to_owned(), number });
@@ -181,6 +186,7 @@ mod tests {
             rejects.sync().unwrap();
             assert_eq!(line_count(), expected, "batch {number}");
         }
+
         // A batch that was already done writes nothing, so the file stays as it is.
         drop(RejectWriter::open(
             &path,

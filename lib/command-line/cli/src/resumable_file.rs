@@ -33,6 +33,7 @@ impl ResumableFile {
             file.set_len(length).context(&context)?;
             file.seek(SeekFrom::Start(length)).context(&context)?;
         }
+
         Ok(Self { path: path.to_owned(), file: BufWriter::with_capacity(256 << 10, file), length })
     }
 

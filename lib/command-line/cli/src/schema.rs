@@ -21,6 +21,7 @@ pub(crate) fn union(title: &str, records: Schemas) -> serde_json::Result<Value> 
         schema.insert("$id".into(), format!("urn:bareplane:{name}").into());
         alternatives.push(schema);
     }
+
     // `any` also matches every record, so `oneOf` would reject them.
     let combinator = if records.iter().any(|(name, _)| *name == "any") { "anyOf" } else { "oneOf" };
     Ok(match records {

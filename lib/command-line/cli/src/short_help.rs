@@ -23,6 +23,7 @@ pub(crate) fn render(name: &str, invocation: &Invocation, source: &str) -> Strin
     for line in usage.lines() {
         text += &wrap_text(&line[..7], &line[7..], COLUMNS);
     }
+
     text += "\n";
     let verbs = command.get_subcommands().filter(|verb| !verb.is_hide_set() && verb.get_name() != "help");
     let verbs: Vec<&Command> = verbs.collect();
@@ -32,12 +33,14 @@ pub(crate) fn render(name: &str, invocation: &Invocation, source: &str) -> Strin
     let example = first_example(&examples, &name).map_or_default(|call| wrap_command(&call));
     let footer = format!("\n{example}Records as a table: --format text. All options and examples: --help\n");
     let fits = |text: &str, more: &str| [text, more, &footer].concat().lines().count() <= LINES;
+
     if fits(&text, &described) {
         text += &described;
     } else {
         let names: Vec<_> = verbs.iter().map(|verb| verb.get_name()).collect();
         text += &wrap_text("Commands: ", &names.join(", "), COLUMNS);
     }
+
     let words: Vec<&str> =
         examples.split([' ', '\n', '=']).filter_map(|word| word.strip_prefix("--")).collect();
     let mut args: Vec<&Arg> = command.get_arguments().filter(|arg| !arg.is_hide_set()).collect();
@@ -53,6 +56,7 @@ pub(crate) fn render(name: &str, invocation: &Invocation, source: &str) -> Strin
             arg.get_help_heading().is_some(),
         )
     });
+
     for arg in args {
         let value = if arg.get_action().takes_values() { man::value_name(arg) } else { String::new() };
         let label = arg.get_long().map_or_else(|| value.clone(), |long| format!("--{long} {value}"));
@@ -125,6 +129,7 @@ fn row(label: &str, description: &str, choices: &str) -> String {
             .filter(|clause| clause.matches('[').count() == clause.matches(']').count())
             .unwrap_or(text)
     });
+
     let label = format!("  {label}  ");
     let clause = &format!("{clause}{choices}");
     if label.chars().count() > INDENT + 12 {

@@ -91,6 +91,7 @@ impl StateArgs {
             return Err(Error::invalid(context, reason)
                 .hint("use the newer release, or remove the file to start over"));
         }
+
         serde_json::from_slice(&state_json).map(Some).invalid(context)
     }
 
@@ -140,10 +141,12 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let state = StateArgs { file: Some(directory.path().join("s")), ..StateArgs::default() };
         assert_eq!(state.load::<Position>(1).unwrap(), None);
+
         let overlapping_run = StateArgs { file: state.file.clone(), ..StateArgs::default() };
         assert_eq!(overlapping_run.load::<Position>(1).unwrap_err().status(), 3);
         state.save(2, &Position { offset: 7 }).unwrap();
         assert_eq!(state.load(2).unwrap(), Some(Position { offset: 7 }));
+
         let error = state.load::<Position>(1).unwrap_err();
         assert!(error.status() == 2 && error.to_string().contains("newer release"), "{error}");
         std::fs::write(state.path().unwrap(), r#"{"offset":3}"#).unwrap();

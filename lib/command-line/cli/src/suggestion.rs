@@ -123,11 +123,13 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
         format!("use --{}{help}", arg.get_long().unwrap_or_default())
     };
     let owners = |parent| list(verbs(parent).filter(|verb| find_option(verb, option).is_some()));
+
     if let Some((.., way)) =
         OTHER_WAYS.iter().find(|(tool, theirs, _)| *tool == root.get_name() && is_listed(theirs, option))
     {
         return Some((*way).to_owned());
     }
+
     if is_listed(PLAN_OPTIONS, option) {
         let verb = root
             .find_subcommand("plan")
@@ -136,6 +138,7 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
             return Some(hint);
         }
     }
+
     if let Some(arg) = synonyms(&OPTION_SYNONYMS, option).find_map(find) {
         return Some(describe(arg));
     }
@@ -144,6 +147,7 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
         (_, verbs) if !verbs.is_empty() => return Some(format!("only these subcommands take it: {verbs}")),
         _ => {}
     }
+
     let in_verb = |name| verbs(command).find_map(|verb| Some((verb, find_option(verb, name)?)));
     if let Some((verb, arg)) = synonyms(&OPTION_SYNONYMS, option).find_map(in_verb) {
         return Some(format!("start with `{}`, and {}", verb.get_name(), describe(arg)));
@@ -151,6 +155,7 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
     if let Some((_, key)) = DOCUMENT_KEYS.iter().find(|(theirs, _)| is_listed(theirs, option)) {
         return Some(format!("set {key}"));
     }
+
     let word = option.strip_prefix("--").unwrap_or_default();
     if let Some(verb) =
         synonyms(&VERB_SYNONYMS, word).chain([word]).find(|verb| command.find_subcommand(verb).is_some())
@@ -161,15 +166,18 @@ pub fn option_hint(root: &Command, command: &Command, option: &str) -> Option<St
         let file = if find("--out").is_some() { "use --out" } else { "redirect the output" };
         return Some(format!("--format chooses the form of the records; for a file, {file}"));
     }
+
     if let Some(operand) = command.get_positionals().filter(|arg| !arg.is_last_set()).last()
         && is_listed("--file --filename --config --inventory -f -i", option)
     {
         return Some(format!("give {} without an option", crate::man::value_name(operand)));
     }
+
     let has_choice = |arg: &&Arg| arg.get_possible_values().iter().any(|value| value.matches(word, true));
     if let Some(name) = command.get_opts().find(has_choice).and_then(Arg::get_long) {
         return Some(format!("it is a value of --{name}"));
     }
+
     let name = mistyped(option.strip_prefix("--")?, command.get_arguments().filter_map(Arg::get_long))?;
     Some(format!("did you mean --{name}?"))
 }
@@ -215,6 +223,7 @@ pub(crate) fn missing_file_hint(message: &str, argv: &[OsString]) -> Option<Stri
     if let Some(name) = mistyped(path.file_name()?.to_str()?, names.iter().map(String::as_str)) {
         return Some(format!("did you mean {}?", path.with_file_name(name).display()));
     }
+
     let [_, .., before, neighbour] = &argv[..position] else { return None };
     let follows_file = !before.to_string_lossy().starts_with('-') && Path::new(neighbour).is_file();
     if !follows_file {

@@ -38,6 +38,7 @@ impl Table {
         } else {
             self.finish()
         };
+
         self.header = header;
         self.rows.push(row);
         rendered_rows
@@ -51,6 +52,7 @@ impl Table {
         let non_empty_columns = (0..self.header.len()).filter(|&c| rows.iter().any(|row| row[c] != "-"));
         let (constant_columns, columns): (Vec<_>, Vec<_>) =
             non_empty_columns.partition(|&c| rows.len() > 2 && rows.iter().all(|row| row[c] == first_row[c]));
+
         // If all rows are identical, print them as rows anyway.
         let (constant_columns, columns) =
             if columns.is_empty() { (columns, constant_columns) } else { (constant_columns, columns) };
@@ -60,6 +62,7 @@ impl Table {
                 constant_columns.iter().map(|&c| format!("{} {}", self.header[c], first_row[c])).collect();
             let _ = writeln!(table_text, "all: {}\n", constant_columns.join(", "));
         }
+
         let max_cell_width = |c: usize| rows.iter().map(|row| row[c].width()).max().unwrap_or_default();
         let line_width: usize =
             columns.iter().map(|&c| max_cell_width(c).max(self.header[c].width()) + 2).sum();
@@ -91,6 +94,7 @@ impl Table {
                     let _ = writeln!(row_text, "{:label_width$}{line}", "");
                 }
             }
+
             row_text
         };
         rows.iter().map(render_row).collect::<Vec<_>>().join("\n")
@@ -115,6 +119,7 @@ pub fn align_columns(rows: &[Vec<String>], is_right_aligned: impl Fn(usize) -> b
         }
         text.extend([line.trim_end(), "\n"]);
     }
+
     text
 }
 
@@ -150,8 +155,10 @@ pub(crate) fn wrap(text: &str, columns: usize) -> String {
             wrapped_text.push_str(word);
             width += word_width;
         }
+
         wrapped_text.push('\n');
     }
+
     wrapped_text
 }
 

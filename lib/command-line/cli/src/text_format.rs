@@ -59,6 +59,7 @@ impl TextFormatter {
                 }
             }
         }
+
         let object_lists = take_object_lists(&mut record);
         let flushed_text =
             if self.findings.is_empty() && object_lists.is_empty() { String::new() } else { self.finish() };
@@ -72,6 +73,7 @@ impl TextFormatter {
             table_text += &table.finish();
             let _ = write!(rendered_text, "  {}:\n{}", name.replace('_', " "), indent(&table_text, 4));
         }
+
         rendered_text
     }
 
@@ -94,6 +96,7 @@ impl TextFormatter {
             location =
                 if location == *file { format!("{file}{line}") } else { format!("{location} {file}{line}") };
         }
+
         let status = status_label(finding.status);
         let is_ok = matches!(finding.status, Status::Pass | Status::NotApplicable);
         let severity = if is_ok { String::new() } else { format!(", {}", finding.severity.as_str()) };
@@ -102,9 +105,11 @@ impl TextFormatter {
             strip_control_chars(&finding.check),
             strip_control_chars(&location)
         );
+
         if is_ok {
             return finding_text;
         }
+
         let found_label = finding.current.as_ref().map(|current| format!("found: {current}"));
         let wanted_label = finding.want.as_ref().map(|want| format!("wanted: {want}"));
         let values: Vec<_> = found_label.into_iter().chain(wanted_label).collect();
@@ -144,6 +149,7 @@ fn render_file(file: &Value) -> String {
     for line in field_text("content").lines() {
         let _ = writeln!(file_text, "{}", format!("    {}", strip_control_chars(line)).trim_end());
     }
+
     file_text
 }
 

@@ -29,6 +29,7 @@ pub(crate) fn log_event(event: &Value) -> Option<String> {
     } else {
         None
     };
+
     let message = message.trim_end().replace('\n', "\n    ");
     let words = [seconds.or(Some(time)), plain_text(&event["log.level"]), origin, Some(message)];
     Some(words.into_iter().flatten().collect::<Vec<_>>().join(" ") + "\n")
@@ -42,6 +43,7 @@ pub(crate) fn ssh_result(result: &Value) -> String {
         (None, Some(status)) => format!("status {status}"),
         (None, None) => error,
     });
+
     let notes = [
         (result["changed"] == true).then(|| "changed".to_owned()),
         field("stdout_base64").map(|_| "(binary output)".to_owned()),
@@ -50,6 +52,7 @@ pub(crate) fn ssh_result(result: &Value) -> String {
     let parts = [failure, field("stdout"), field("stderr")].into_iter().chain(notes).flatten();
     let text = parts.map(|part| part.trim_end().to_owned()).collect::<Vec<_>>().join("\n");
     let host = field("host").unwrap_or_default();
+
     match text.lines().count() {
         0 => format!("{host}: ok\n"),
         1 => format!("{host}: {}\n", text.trim()),

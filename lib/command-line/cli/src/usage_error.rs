@@ -18,12 +18,14 @@ pub(crate) fn usage_error(command: &Command, source: &str, argv: &[OsString], er
     let message = paragraphs.next().unwrap_or_default();
     let message = simplify_message(message.trim_prefix("error: "));
     let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: ").map(str::to_owned));
+
     // For unknown words, clap's tips go by resemblance.
     let tip = if matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand) {
         None
     } else {
         tip
     };
+
     let typography_hint = values::typography::hint(&message).map(str::to_owned);
     let invocation = Invocation::scan(command, argv);
     let example = || {
@@ -37,6 +39,7 @@ pub(crate) fn usage_error(command: &Command, source: &str, argv: &[OsString], er
             None
         }
     };
+
     let hint = typography_hint
         .or(tip)
         .or_else(|| specific_hint(command, invocation.command, error))
@@ -88,6 +91,7 @@ fn simplify_message(message: &str) -> String {
     {
         return format!("unexpected argument '{name}' after a file");
     }
+
     let simplified_message = MESSAGE_REPLACEMENTS.iter().find_map(|(original, replacement)| {
         Some(format!("{}{replacement}", message.strip_suffix(original)?))
     });
@@ -103,6 +107,7 @@ fn redact_secret(error: &clap::Error, text: &str) -> String {
     };
     let argument = context_value(ContextKind::InvalidArg);
     let invalid_value = context_value(ContextKind::InvalidValue);
+
     // The argument has the form `--password <env:NAME|file:PATH>`.
     let is_secret = ["env:NAME", "SECRET", "--secret"].iter().any(|part| argument.contains(part))
         || has_password(invalid_value);
@@ -154,6 +159,7 @@ mod tests {
                 .to_string()
         };
         assert!(message("--number", "hunter 2").contains("'hunter 2'"));
+
         for secret in ["hunter 2", "hunter\n2", "hunter\n\n  2\n"] {
             assert_eq!(
                 message("--password", secret),

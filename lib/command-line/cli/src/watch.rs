@@ -74,6 +74,7 @@ impl WatchArgs {
             let ctx = RunContext { deadline: started_at + *self.timeout, stop: Arc::clone(&stop) };
             let check_result = check(&ctx, out);
             counts.record(&check_result);
+
             let written = self.write_metrics(&counts);
             let Some(every) = self.every else { return written.and(check_result) };
             written.or_else(crate::skip_metrics)?;
@@ -83,6 +84,7 @@ impl WatchArgs {
                 Err(error) => crate::warn(error.to_string()),
                 Ok(_) => {}
             }
+
             out.flush()?;
             if stop.sleep(time_until_next_check(*every, started_at.elapsed())) || out.is_closed() {
                 return Ok(Answer::Yes);

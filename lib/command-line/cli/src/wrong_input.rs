@@ -24,12 +24,14 @@ fn diagnose(line: &[u8], tool: &str, reads: Schemas) -> Option<(String, String)>
         let hint = "if a Bareplane command printed it, leave out --format text and options that print a file";
         return Some(("this is not a JSON record".to_owned(), hint.to_owned()));
     }
+
     let record: Value = serde_json::from_slice(line).ok()?;
     let kind = record["record"].as_str()?;
     let mentions = |text: &str| reads.iter().any(|(_, schema)| schema.contains(text));
     if !mentions("\"const\"") || mentions(&format!("\"const\": {}", record["record"])) {
         return None;
     }
+
     let missing =
         MISSING_COMMANDS.iter().find(|(kinds, tools, _)| kinds.contains(&kind) && tools.contains(&tool));
     let hint = match missing {

@@ -27,6 +27,7 @@ pub fn schemas(key: TokenStream) -> TokenStream {
             _ => write!(pairs, r#"("{name}", include_str!("../../../../schemas/records/{name}.json")),"#),
         };
     }
+
     // Including the manifest makes Cargo compile the command again when a list changes.
     format!(r#"{{ const _: &str = include_str!("../Cargo.toml"); &[{pairs}] }}"#)
         .parse()

@@ -159,6 +159,7 @@ impl ConnectionArgs {
         let url = options.servers.first().cloned().unwrap_or_default();
         let all_urls = options.servers.join(",");
         let client = Client::new(options);
+
         Ok(ApiClient {
             client: client.context(format!("asking {all_urls}"))?.with_stop(&ctx.stop),
             stop: Arc::clone(&ctx.stop),

@@ -64,10 +64,12 @@ async fn accept_all(listener: TcpListener, format: Format, render: Arc<Render>) 
         if connections.len() == MAX_CONNECTIONS {
             connections.join_next().await;
         }
+
         let Ok((stream, _)) = listener.accept().await else {
             sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
+
         let render = Arc::clone(&render);
         let service = service_fn(move |request| {
             std::future::ready(Ok::<_, Infallible>(respond(&request, format, &*render)))
@@ -88,12 +90,14 @@ fn respond(request: &Request<Incoming>, format: Format, render: &Render) -> Resp
         ),
         _ => (StatusCode::NOT_FOUND, "use GET /metrics\n".into()),
     };
+
     let content_type = match format {
         Format::OpenMetrics if status.is_success() => {
             "application/openmetrics-text; version=1.0.0; charset=utf-8"
         }
         _ => "text/plain; version=0.0.4; charset=utf-8",
     };
+
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));

@@ -46,6 +46,7 @@ impl TlsArgs {
     /// Fails if the CA file cannot be read or has no certificate.
     pub fn trust(&self) -> Result<Trust> {
         static WARNING: Once = Once::new();
+
         if self.insecure {
             WARNING.call_once(|| {
                 cli::warn_with_hint(
@@ -55,6 +56,7 @@ impl TlsArgs {
             });
             return Ok(Trust::Insecure);
         }
+
         match &self.ca_file {
             Some(path) => {
                 let bundle =

@@ -99,6 +99,7 @@ impl BrokerArgs {
         let mut connection = Connection::new(&brokers)
             .on_delay(warn_of_delay)
             .timeout(self.timeout.map_or(REQUEST_TIMEOUT, |timeout| REQUEST_TIMEOUT.min(*timeout)));
+
         if let Some(login) = self.login(document)? {
             let context = "reading the login to Kafka";
             for (name, value) in login.settings() {
@@ -109,6 +110,7 @@ impl BrokerArgs {
         for (name, value) in document.iter().flat_map(|document| &document.config) {
             connection = connection.set(name, value).context(format!("reading kafka.config.{name}"))?;
         }
+
         for setting in &self.config {
             let context = "reading --kafka-config";
             let (name, value) =
@@ -121,9 +123,11 @@ impl BrokerArgs {
                 .secrets(&secret_settings)
                 .context(format!("reading the settings of {reference}"))?;
         }
+
         if !brokers.iter().all(|broker| HostPort::is_local(broker)) {
             connection = connection.set_default("security.protocol", "ssl").context("connecting to Kafka")?;
         }
+
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let proxy = http_options::ProxyArgs::default().proxy()?;

@@ -112,6 +112,7 @@ impl KubeconfigArgs {
         if let Some(path) = &self.kubeconfig {
             return Ok(Source::Files(vec![path.clone()]));
         }
+
         let listed = env::var_os("KUBECONFIG").unwrap_or_default();
         // Like kubectl, skip the files of the list that do not exist.
         let paths: Vec<_> =
@@ -124,11 +125,13 @@ impl KubeconfigArgs {
         {
             return Ok(account);
         }
+
         // Falling back to ~/.kube/config could select another cluster than the one that was meant.
         if !listed.is_empty() {
             let message = format!("no file of KUBECONFIG exists: {}", listed.display());
             return Err(Error::invalid(SEARCH_CONTEXT, message));
         }
+
         let default = env::home_dir().map(|home| home.join(".kube/config")).filter(|path| path.exists());
         default.map(|path| Source::Files(vec![path])).ok_or_else(|| {
             Error::invalid(SEARCH_CONTEXT, "not in a pod, and there is no ~/.kube/config")

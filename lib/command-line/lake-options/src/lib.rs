@@ -65,11 +65,13 @@ impl Location {
             }
             None => lake.url.clone(),
         };
+
         let resolve = |catalog: &String| match catalog.parse() {
             Ok(reference) => cli::read_secret(&reference),
             Err(_) => Ok(catalog.clone()),
         };
         let catalog = lake.catalog.as_ref().map(resolve).transpose()?;
+
         Ok(Self {
             url: Some(url),
             catalog,
@@ -213,6 +215,7 @@ impl Access<'_> {
                 ));
             }
         };
+
         let aws = self.aws.clone();
         let spool_dir = self.spool_dir.clone();
         let stop = Arc::clone(self.stop);
@@ -222,6 +225,7 @@ impl Access<'_> {
                 ..FailureReason::new("auth", error.kind(), error.to_string())
             })
         });
+
         Catalog::open(
             options,
             location.namespace.as_deref().unwrap_or("default"),
@@ -242,6 +246,7 @@ fn s3_options(
         Some(grant) => aws.delegated_connection(aws::S3, &grant.credentials, grant.region.as_deref())?,
         None => aws.connection(aws::S3)?,
     };
+
     // The user's endpoint wins, since the catalog may know the server by a name of its own network.
     if options.endpoint.is_none()
         && let Some(grant) = grant

@@ -55,6 +55,7 @@ mod tests {
             )
             .unwrap();
         }
+
         let tls =
             |cert, key| ServerTlsArgs { certificate: path(cert), key: path(key), senders: None }.config();
         assert!(tls("a", "a.key").unwrap().is_some());

@@ -72,6 +72,7 @@ impl TargetLogin {
             (Some(fingerprint), None) => Some(TargetTrust::Fingerprints(vec![fingerprint])),
             (None, path) => path.as_ref().map(|path| TargetTrust::CaFile(path.into())),
         };
+
         let password = password.map_err(|error| format!("bmc.password: {error}"))?;
         Ok(Self {
             user: bmc.user.clone(),
@@ -107,9 +108,11 @@ impl SecretFiles for TargetLogin {
             }
             None => {}
         }
+
         for secret in secrets.into_iter().flatten() {
             secret.map_paths(locate);
         }
+
         let mut files: Vec<_> =
             self.client_files.iter_mut().flat_map(|(certificate, key)| [certificate, key]).collect();
         if let Some(TargetTrust::CaFile(path)) = &mut self.trust {
@@ -168,6 +171,7 @@ fn parse_trust(field: &Field, keys: &mut MappingReader) -> Option<TargetTrust> {
         keys.optional("fingerprint", parse_fingerprints).map(TargetTrust::Fingerprints),
         keys.optional_or("insecure", false, Field::boolean).then_some(TargetTrust::Insecure),
     ];
+
     let mut settings = settings.into_iter().flatten();
     let trust = settings.next();
     if settings.next().is_some() {
@@ -184,6 +188,7 @@ fn parse_snmp(field: &Field) -> Option<SnmpLogin> {
         keys.finish();
         return Some(SnmpLogin::Community { community, is_v1 });
     }
+
     let uses_privacy = keys.get("privacy").is_some() || keys.get("privacy_password").is_some();
     // SNMP v3 has no privacy without authentication.
     let uses_auth = uses_privacy || keys.get("auth").is_some() || keys.get("password").is_some();
@@ -193,6 +198,7 @@ fn parse_snmp(field: &Field) -> Option<SnmpLogin> {
     let password = if uses_auth { keys.required("password", Field::parse_secret) } else { None };
     let privacy_password =
         if uses_privacy { keys.required("privacy_password", Field::parse_secret) } else { None };
+
     let context = keys.optional_or("context", String::new(), Field::text);
     keys.finish();
     Some(SnmpLogin::User {

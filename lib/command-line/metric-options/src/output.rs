@@ -85,6 +85,7 @@ impl MetricOutputArgs {
                 }
             })?;
         }
+
         Ok(Some(cache))
     }
 

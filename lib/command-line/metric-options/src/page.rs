@@ -74,10 +74,12 @@ impl PageCache {
             .filter(|(name, _)| is_selected(name))
             .map(|(_, page)| Arc::clone(page))
             .collect();
+
         let mut chunks = BTreeMap::<&str, Vec<&str>>::new();
         for (name, family) in targets.iter().flat_map(|families| families.iter()) {
             chunks.entry(name).or_insert_with(|| vec![&family.header]).push(&family.samples);
         }
+
         let trailer = MetricsPage::new(self.format).finish();
         chunks.into_values().flatten().chain([trailer.as_str()]).collect::<Vec<_>>().concat()
     }
@@ -87,6 +89,7 @@ fn samples(metrics: &[Metric], scrape: &Scrape) -> BTreeMap<String, Vec<(Labels,
     let mut families = BTreeMap::<String, Vec<_>>::new();
     let mut add =
         |name: &str, labels, value| families.entry(valid_name(name)).or_default().push((labels, value));
+
     // Several readings may share a part, and the part may have a metric of its own.
     let mut healths = BTreeMap::<_, Metric>::new();
     for metric in metrics {
@@ -101,6 +104,7 @@ fn samples(metrics: &[Metric], scrape: &Scrape) -> BTreeMap<String, Vec<(Labels,
             let state = metric.state.as_deref().filter(|state| *state != "enabled").unwrap_or(reason);
             add("sensor_state", labels(metric, &[name, ("state", state)]), 1.0);
         }
+
         if let Some(health) = metric.sensor_health() {
             let worst = healths.entry(metric.labels.get("id")).or_insert_with(|| health.clone());
             if health.value > worst.value {
@@ -108,12 +112,14 @@ fn samples(metrics: &[Metric], scrape: &Scrape) -> BTreeMap<String, Vec<(Labels,
             }
         }
     }
+
     for part in metrics.iter().filter(|metric| metric.name == PART_HEALTH && metric.value.is_some()) {
         healths.remove(&part.labels.get("id"));
     }
     for health in healths.values() {
         add(PART_HEALTH, labels(health, &[]), health.value.unwrap_or_default());
     }
+
     let scrape_labels =
         vec![("target".to_owned(), scrape.target.clone()), ("source".to_owned(), scrape.source.clone())];
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -136,6 +142,7 @@ fn labels(metric: &Metric, extra: &[(&str, &str)]) -> Labels {
         }
         labels.push((name, value.clone()));
     }
+
     labels.extend(extra.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())));
     labels
 }
@@ -170,6 +177,7 @@ mod tests {
             limits: Some(Thresholds { lower_critical: Some(720.0), ..Thresholds::default() }),
             ..Metric::new("fan_speed_rpm", value, "rpm", [("id", id.to_owned())])
         };
+
         let expected = [
             r#"bareplane_fan_speed_rpm{target="",id="1"} 600"#,
             r#"bareplane_part_health{target="",id="1",part="sensor"} 2"#,
@@ -192,6 +200,7 @@ mod tests {
         for (target, complete) in [("b", false), ("a", true), ("b", true)] {
             cache.update(&[], &[], &Scrape { target: target.into(), complete, ..Scrape::default() });
         }
+
         let text = cache.render(None);
         let lines: Vec<_> = text.lines().filter(|line| line.contains("scrape_complete")).collect();
         assert_eq!(

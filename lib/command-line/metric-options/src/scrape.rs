@@ -67,6 +67,7 @@ impl ScrapeJob<'_> {
         let mut targets: Vec<_> = self.targets.iter().collect();
         let first_index = targets.iter().position(|target| Some(&target.name) == next_target.as_ref());
         targets.rotate_left(first_index.unwrap_or_default());
+
         let next_index = AtomicUsize::new(0);
         let first_postponed = AtomicUsize::new(usize::MAX);
         let read_in_time = |index: usize, target: &ScrapeTarget| {
@@ -81,6 +82,7 @@ impl ScrapeJob<'_> {
             }
             read(target, &RunContext { deadline: now + timeout, ..ctx.clone() })
         };
+
         let mut totals = Totals::default();
         // The bound keeps the memory low if the output is slow.
         let (sender, receiver) = mpsc::sync_channel(self.jobs.into());
@@ -90,6 +92,7 @@ impl ScrapeJob<'_> {
                 let next_index = &next_index;
                 let targets = &targets;
                 let read_in_time = &read_in_time;
+
                 scope.spawn(move || {
                     loop {
                         let index = next_index.fetch_add(1, Ordering::Relaxed);
@@ -103,18 +106,21 @@ impl ScrapeJob<'_> {
                     }
                 });
             }
+
             drop(sender);
             receiver.into_iter().try_for_each(|result| {
                 totals.add(&result);
                 self.print(&result, page_cache, out)
             })
         })?;
+
         if !self.is_resumable && targets.len() > self.jobs.into() && Instant::now() > ctx.deadline {
             cli::warn_with_hint(
                 "the run took longer than --timeout, which limits each machine, so runs from cron can overlap",
                 "raise --jobs, or use --state, with which a run starts no machine after that time",
             );
         }
+
         *next_target = targets.get(first_postponed.into_inner()).map(|target| target.name.clone());
         if let Some(cache) = page_cache {
             self.output.write_page(cache, out)?;
@@ -130,6 +136,7 @@ impl ScrapeJob<'_> {
         for note in &scrape.notes {
             cli::warn(format!("reading {}: {note}", scrape.target));
         }
+
         let Some(cache) = page_cache else {
             for metric in &reading.metrics {
                 out.emit(metric)?;
@@ -140,6 +147,7 @@ impl ScrapeJob<'_> {
             out.emit(scrape)?;
             return out.flush();
         };
+
         // A postponed target keeps its samples, whose timestamp shows their age.
         if scrape.was_asked() {
             cache.update(self.help, &reading.metrics, scrape);
@@ -172,6 +180,7 @@ impl Totals {
             }
             return Ok(Answer::from(!self.is_incomplete));
         }
+
         // No target returned data. Prefer a retryable failure as the result, since a retry may then help.
         self.failures.sort_by_key(|(_, failure)| failure.kind == FaultKind::Invalid);
         let Some((primary_failure, other_failures)) = self.failures.split_first() else {
@@ -194,6 +203,7 @@ fn scrape_one(source: &str, target: &ScrapeTarget, read: impl FnOnce() -> Readin
             metric.time.clone_from(&now);
         }
     }
+
     // These messages may quote the target, so normalize them.
     let messages = reading.missed_items.iter_mut().map(|missed| &mut missed.why);
     for message in messages.chain(reading.failure.iter_mut().map(|failure| &mut failure.message)) {
@@ -202,6 +212,7 @@ fn scrape_one(source: &str, target: &ScrapeTarget, read: impl FnOnce() -> Readin
     for event in &mut reading.events {
         event.target.clone_from(&target.name);
     }
+
     let sort_key = |metric: &Metric| (metric.labels.get("id").cloned(), metric.name.clone());
     reading.metrics.sort_by_cached_key(sort_key);
     let failure = reading.failure.as_ref();

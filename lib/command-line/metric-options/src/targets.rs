@@ -81,11 +81,13 @@ impl ScrapeTargetArgs {
             targets.push(ScrapeTarget { name: host.name, address, login: login.unwrap_or_default() });
             Ok(())
         };
+
         if let Some(platform) = platform {
             for host in platform.host_entries() {
                 add_host(host, &mut targets)?;
             }
         }
+
         if let Some(input) = &self.from {
             for (record_number, row) in (1..).zip(input.records::<Value>()?) {
                 let row = row?;
@@ -107,12 +109,14 @@ impl ScrapeTargetArgs {
                 }
             }
         }
+
         if !hosts_without_address.is_empty() {
             cli::warn(format!(
                 "not asked, since they have no address for it: {}",
                 hosts_without_address.join(", ")
             ));
         }
+
         let mut seen_names = BTreeSet::new();
         if let Some(duplicate) = targets.iter().find(|target| !seen_names.insert(&target.name)) {
             let reason = format!("two machines are named {}", duplicate.name);
@@ -123,6 +127,7 @@ impl ScrapeTargetArgs {
             let hint = "use --target ADDRESS, or inventory nodes platform.yaml | … --targets-from -";
             return Err(Error::invalid("reading the targets", "no machine given").hint(hint));
         }
+
         if let Some(input) = &self.logins {
             let mut logins = input.parse_document(logins::parse)?;
             for login in logins.values_mut() {
@@ -133,6 +138,7 @@ impl ScrapeTargetArgs {
                 cli::verbose(format!("reading {input}: no entry for {}", unlisted.join(", ")));
             }
         }
+
         Ok(targets)
     }
 }

@@ -89,6 +89,7 @@ pub fn apply(tree: &FileTree, desired: &[DesiredEntry], max_journals: usize, out
     if !tree.has_journals().context("comparing")? && tree.plan(desired).context("comparing")?.is_empty() {
         return Ok(Answer::Yes);
     }
+
     let mut writer = open_writer(tree)?;
     roll_back_unfinished(&mut writer, out)?;
     let plan = tree.plan(desired).context("comparing")?;

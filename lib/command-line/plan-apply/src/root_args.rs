@@ -85,11 +85,13 @@ impl RootArgs {
         if let Some(name) = &self.host {
             return Ok(name.clone());
         }
+
         let hint = "choose it with --host";
         if self.is_live() {
             let name = nix::unistd::gethostname().unavailable("asking for the hostname")?;
             return Ok(name.to_string_lossy().into_owned());
         }
+
         let path = self.resolve(Path::new("/etc/hostname"))?;
         let hostname_content = files::read(&path, MAX_HOSTNAME_FILE_BYTES)
             .context("looking for the hostname")

@@ -81,6 +81,7 @@ impl<S: clap::Args> ObjectCommand<S> {
         let connect = |server: &ServerConnectionArgs<S>| {
             connect(&server.options, &RunContext::with_timeout(*server.timeout)?)
         };
+
         match self {
             Self::Check(args) => {
                 let desired_objects = read_document(&args.document.file)?;

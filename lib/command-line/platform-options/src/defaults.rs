@@ -64,6 +64,7 @@ pub(crate) fn adapt(
     if invocation.gives_any(service.address_options()) || argv.get(1).is_some_and(is_standalone) {
         return Ok(command);
     }
+
     let option_path = invocation.matches.try_get_one::<PathBuf>("platform").ok().flatten().cloned();
     let needs_address = address.is_required_set() || service == Service::Bmc;
     let Some(path) = option_path.or(environment_path.filter(|_| needs_address)) else { return Ok(command) };
@@ -99,6 +100,7 @@ fn document_defaults(
         }
         defaults.push((option, addresses));
     }
+
     if service == Service::ZabbixServer {
         if let Some(monitoring) = &platform.monitoring
             && !invocation.gives_any(&ZABBIX_TLS_OPTIONS)
@@ -110,6 +112,7 @@ fn document_defaults(
         }
         return Ok(defaults);
     }
+
     let name = service.key().split('.').next().unwrap_or_default();
     let Some(login) = platform.logins.get(name) else { return Ok(defaults) };
     if !invocation.gives_any(&TRUST_OPTIONS) {
@@ -120,6 +123,7 @@ fn document_defaults(
             login_defaults(login, invocation.command).map_err(|reason| format!("logins.{name}: {reason}"))?,
         );
     }
+
     Ok(defaults)
 }
 
@@ -134,11 +138,13 @@ fn login_defaults(login: &Login, command: &Command) -> std::result::Result<Defau
             vec![path.ok_or("this command needs `token: file:PATH`")?.to_owned()],
         )]);
     }
+
     // With a user, a token takes the place of the password, as Jenkins and Git servers expect.
     let option = if login.user.is_some() && has_option("password") { "password" } else { "token" };
     if !has_option(option) {
         return Err("this command needs a user and a password");
     }
+
     let user = login.user.clone().map(|user| ("user", vec![user]));
     Ok(user.into_iter().chain([(option, vec![secret.to_owned()])]).collect())
 }
@@ -177,6 +183,7 @@ mod tests {
                 .action(ArgAction::Append)
                 .required(name == "url" && service != Service::Argocd)
         };
+
         let command = Command::new("t").subcommand(Command::new("plan").args(names.map(option)));
         let as_arg = |arg: &&str| if *arg == "FILE" { file.path().into() } else { OsString::from(arg) };
         let argv: Vec<_> = ["t", "plan"].iter().chain(args).map(as_arg).collect();

@@ -93,6 +93,7 @@ impl FromStr for LoginArg {
         let parts = text
             .split_once('=')
             .and_then(|(user_at_host, reference)| Some((user_at_host.rsplit_once('@')?, reference)));
+
         match parts {
             Some(((user, registry), reference)) if !user.is_empty() && !registry.is_empty() => Ok(Self {
                 user: user.to_owned(),
@@ -130,10 +131,12 @@ impl RegistryArgs {
         for LoginArg { user, registry, password } in &self.login {
             logins.add(registry, Login::Password { user: user.clone(), password: read_secret(password)? });
         }
+
         self.load_auth_files(&mut logins)?;
         if let Some(directory) = &self.hosts_dir {
             std::fs::read_dir(directory).context(format!("reading {}", directory.display()))?;
         }
+
         let timeout = (*self.timeout).min(StdDuration::from_hours(24 * 365));
         Ok(RegistryConfig {
             logins,
@@ -158,6 +161,7 @@ impl RegistryArgs {
         if let Some(auth_config_json) = auth_config_json {
             logins.add_config(auth_config_json.as_encoded_bytes()).context("reading $DOCKER_AUTH_CONFIG")?;
         }
+
         let mut load_auth_file = |path: &Path| {
             let context = format!("reading {}", path.display());
             logins.add_config(&files::read(path, MAX_FILE_BYTES).context(&context)?).context(&context)
@@ -167,10 +171,12 @@ impl RegistryArgs {
         {
             return load_auth_file(&path);
         }
+
         let path_from_env =
             |name, relative| env_var(name).map(|directory| Path::new(&directory).join(relative));
         let docker_config_path = path_from_env("DOCKER_CONFIG", "config.json")
             .or_else(|| path_from_env("HOME", ".docker/config.json"));
+
         // The order of containers-auth.json(5).
         let session_path = path_from_env("XDG_RUNTIME_DIR", "containers/auth.json")
             .unwrap_or_else(|| format!("/run/containers/{}/auth.json", nix::unistd::getuid()).into());
@@ -183,6 +189,7 @@ impl RegistryArgs {
         {
             load_auth_file(&path)?;
         }
+
         Ok(())
     }
 }

@@ -102,6 +102,7 @@ impl RowInputArgs {
             FormatArg::Parquet => Format::Parquet,
             FormatArg::Avro => Format::Avro,
         });
+
         let has_csv_option = Self { in_format: None, ..self.clone() }.is_given();
         if has_csv_option && let Some(format @ (Format::Json | Format::Parquet | Format::Avro)) = format {
             return Err(Error::invalid(
@@ -112,6 +113,7 @@ impl RowInputArgs {
         if self.quote.is_some() && self.quote == self.separator {
             return Err(Error::invalid("reading arguments", "--quote and --separator must differ"));
         }
+
         let named_format = match input {
             Input::File(path) => Format::from_file_name(path),
             Input::Stdin => None,

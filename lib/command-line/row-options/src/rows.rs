@@ -52,10 +52,12 @@ impl Rows {
     ) -> cli::Result<Self> {
         let context = format!("reading {input}");
         let file = input.open().context(&context)?;
+
         // A failed export often leaves an empty file.
         if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0) {
             cli::warn(format!("{context}: it is empty"));
         }
+
         let source = InterruptibleSource(InterruptibleReader::new(file.try_clone().context(&context)?, stop));
         Ok(Self {
             reader: new_reader(source),
@@ -165,6 +167,7 @@ impl Read for Rows {
         if self.is_converted() && self.stop.is_requested() {
             return Err(io::Error::new(ErrorKind::TimedOut, self.stop.reason()));
         }
+
         let started =
             if std::mem::take(&mut self.should_read_ahead) { self.reader.read_ahead() } else { Ok(()) };
         let result = started.and_then(|()| self.reader.read(buffer));

@@ -242,6 +242,7 @@ impl Pipeline {
         if !inputs.any(|input| input.topic == topic && !input.is_described()) {
             return None;
         }
+
         let selects =
             |capture: &Capture| capture.table_of(topic).is_some_and(|table| capture.may_include(table));
         let candidates = self.captures.iter().enumerate().filter(|(_, capture)| selects(capture));
@@ -262,10 +263,12 @@ impl Pipeline {
     fn capture_of(&self, source: &Source) -> Capture {
         let topic = &self.topics[&source.to];
         let mut clean = source.clean.clone();
+
         // The schema of an Avro or Protobuf topic is checked when the rows are encoded.
         if topic.format == ValueFormat::Json {
             clean.extend(topic.schema.clone().map(Rule::Schema));
         }
+
         let rules = TableRules { columns: source.columns.clone(), clean };
 
         Capture {
@@ -294,6 +297,7 @@ impl Pipeline {
         const NEEDS_COLUMNS: &str =
             "missing: with mask or hash, list the columns, so that a new one is not published";
         const NEEDS_NIFI: &str = "a database with a JDBC `driver` is read by sources with engine: nifi";
+
         let has_driver =
             |name: &String| self.databases.get(name).is_some_and(|database| database.driver.is_some());
         let mut problems = Vec::new();
@@ -304,17 +308,20 @@ impl Pipeline {
             "kafka".to_owned(),
             "missing: a capture writes to topics",
         );
+
         for (n, source) in self.sources.iter().enumerate() {
             let may_leak = source.accept_schema && has_masks(&source.clean) && source.columns.is_empty();
             refuse(may_leak, format!("sources[{n}].columns"), NEEDS_COLUMNS);
             let is_native = source.engine == SourceEngine::Native;
             refuse(is_native && has_driver(&source.from), format!("sources[{n}].engine"), NEEDS_NIFI);
         }
+
         for (n, capture) in self.captures.iter().enumerate() {
             let url = self.databases.get(&capture.from).map_or("", |database| &database.url);
             let reason = if capture.mode == CaptureMode::Cdc { validators::why_no_log(url) } else { None };
             refuse(reason.is_some(), format!("captures[{n}].mode"), reason.unwrap_or_default());
             refuse(has_driver(&capture.from), format!("captures[{n}].from"), NEEDS_NIFI);
+
             let is_taken = self.captures[..n].iter().any(|other| other.prefix == capture.prefix);
             refuse(is_taken, format!("captures[{n}].prefix"), "each capture needs a prefix of its own");
             for (table, rules) in &capture.rules {
@@ -327,6 +334,7 @@ impl Pipeline {
                 refuse(!capture.may_include(table), path, "`tables` does not include this table");
             }
         }
+
         for (n, sink) in self.sinks.iter().enumerate().filter(|(_, sink)| sink.capture().is_some()) {
             match sink {
                 Sink::Lake(lake) => {
@@ -348,6 +356,7 @@ impl Pipeline {
                         format!("sinks[{n}].capture"),
                         "Redshift loads from a lake: name the lake of this capture in `from`",
                     );
+
                     for (key, is_set) in [
                         ("from", !warehouse.from.is_empty()),
                         ("results", !warehouse.results.is_empty()),
@@ -366,6 +375,7 @@ impl Pipeline {
                 Sink::Nosql(_) => {}
             }
         }
+
         problems
     }
 }

@@ -38,6 +38,7 @@ pub(crate) fn check(pipeline: &Pipeline, tree: &Node, problems: &Problems) {
         validator.check_captures();
         validator.check_queries_and_transforms();
     }
+
     if problems.is_empty() {
         for (path, reason) in
             [pipeline.warehouse_problems(), pipeline.page_problems(), pipeline.dbt_problems()].concat()
@@ -81,6 +82,7 @@ impl Validator<'_> {
             self.check_defined(format!("sources[{n}].from"), "database", &source.from, &databases);
             self.check_defined(format!("sources[{n}].to"), "topic", &source.to, &topics);
         }
+
         for (n, step) in self.pipeline.windows.iter().enumerate() {
             for (m, topic) in step.from.iter().enumerate() {
                 self.check_defined(format!("windows[{n}].from[{m}]"), "topic", topic, &topics);
@@ -93,6 +95,7 @@ impl Validator<'_> {
                 self.check_defined(format!("windows[{n}].join.topic"), "topic", &join.topic, &topics);
             }
         }
+
         let is_lake = |sink: &Sink| matches!(sink, Sink::Lake(_));
         let lakes = self.pipeline.sinks.iter().filter(|sink| is_lake(sink)).map(Sink::name).collect();
         for (n, sink) in self.pipeline.sinks.iter().enumerate() {
@@ -121,6 +124,7 @@ impl Validator<'_> {
         let lake = self.pipeline.sinks.iter().find(|sink| sink.name() == warehouse.from);
         let topics = lake.map_or_default(Sink::topics);
         let available_topics = topics.join(", ");
+
         match &warehouse.topic {
             Some(topic) if !topics.contains(topic) && !topics.is_empty() => {
                 self.report(
@@ -158,6 +162,7 @@ impl Validator<'_> {
             if !is_incremental && !source.cursor.is_empty() {
                 self.report(key_path("cursor"), "a cursor only applies to incremental reading");
             }
+
             let url = self.pipeline.databases.get(&source.from).map_or("", |database| database.url.as_str());
             if source.mode == Mode::Cdc && canonical_scheme(url) == "sqlite" {
                 self.report(
@@ -167,9 +172,11 @@ impl Validator<'_> {
             } else if let (Mode::Cdc, Some(reason)) = (source.mode, why_no_log(url)) {
                 self.report(key_path("mode"), format!("{reason} or incremental"));
             }
+
             if !is_incremental && source.safe_because.is_some() {
                 self.report(key_path("safe_because"), "only applies to a cursor (mode: incremental)");
             }
+
             let is_cdc = source.mode == Mode::Cdc;
             for (key, is_set) in [
                 ("slot", source.slot.is_some()),
@@ -203,6 +210,7 @@ impl Validator<'_> {
         for (n, capture) in captures.iter().enumerate() {
             self.check_defined(format!("captures[{n}].from"), "database", &capture.from, &key_set(databases));
         }
+
         let names = captures.iter().map(|capture| &*capture.name).collect();
         for (n, sink) in sinks.iter().enumerate() {
             if let Some(name) = sink.capture() {
@@ -215,6 +223,7 @@ impl Validator<'_> {
                 );
             }
         }
+
         for (path, reason) in self.pipeline.capture_problems() {
             self.report(path, reason);
         }
@@ -228,6 +237,7 @@ impl Validator<'_> {
                 self.check_defined(format!("{}.{key}", step.path), "topic", topic, &topics);
             }
         }
+
         let queries =
             pipeline.queries.iter().enumerate().flat_map(|(n, step)| pipeline.query_problems(n, step));
         let transforms =
@@ -283,6 +293,7 @@ impl Validator<'_> {
                 self.report(format!("topics.{name}.format"), "this format needs kafka.registry");
             }
         }
+
         for (n, sink) in self.pipeline.sinks.iter().enumerate() {
             if let Sink::Lake(lake) = sink
                 && lake.namespace.is_some()
@@ -311,6 +322,7 @@ impl Validator<'_> {
                     }
                 }
             }
+
             let lake_url = self.pipeline.sinks.iter().find_map(|sink| match sink {
                 Sink::Lake(lake_url) if lake_url.name == warehouse.from => Some(&*lake_url.url),
                 _ => None,

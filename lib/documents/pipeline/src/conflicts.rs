@@ -42,6 +42,7 @@ impl Graph<'_> {
                 StepKind::Sink(sink) => self.store_conflicts(&step, sink),
             });
         }
+
         conflicts
     }
 
@@ -55,6 +56,7 @@ impl Graph<'_> {
         if !is_unmarked || source.never_deleted && has_key {
             return None;
         }
+
         Some(Conflict {
             path: format!("topics.{origin}.partitions"),
             message: format!(

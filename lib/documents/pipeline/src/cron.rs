@@ -54,10 +54,12 @@ fn normalize(text: &str) -> Result<String, String> {
             .map(|(_, fields)| (*fields).to_owned())
             .ok_or(format!("expected five fields, or one of {names}"));
     }
+
     let parts: Vec<_> = text.split_whitespace().collect();
     if !(5..=FIELDS.len()).contains(&parts.len()) {
         return Err("expected five fields: minute, hour, day of the month, month, day of the week".into());
     }
+
     let normalize_part = |(index, part): (usize, &&str)| {
         let field = &FIELDS[index];
         let CronField { name, min, max, .. } = field;
@@ -81,6 +83,7 @@ impl CronField {
         {
             return Some(format!("{}W", self.value(day)?));
         }
+
         let item = |item: &str| match index {
             DAY if item == "L" => Some(item.to_owned()),
             DAY => self.range(&item.replace("-L", "-31")),
@@ -108,6 +111,7 @@ impl CronField {
         if !step.is_empty() && number(&step[1..])? == 0 {
             return None;
         }
+
         Some(match range.split_once('-') {
             None if range == "*" => item.to_owned(),
             None => format!("{}{step}", self.value(range)?),

@@ -91,6 +91,7 @@ impl Pipeline {
             };
             problems.push(("dbt.warehouse".to_owned(), reason));
         }
+
         problems
     }
 }

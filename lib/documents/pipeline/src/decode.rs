@@ -40,6 +40,7 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
     if root.reject_other_document(&other_documents) {
         return None;
     }
+
     let mut keys = root.mapping()?;
     let captures = keys.optional_or("captures", Vec::new(), |f| f.list(|f| Some(capture::decode(f))));
     let pipeline = Pipeline {
@@ -128,6 +129,7 @@ fn decode_database(field: &Field) -> Option<Database> {
         user: keys.optional("user", validators::name),
         driver,
     };
+
     keys.finish();
     if database.user.is_some() && database.driver.is_none() {
         field.report("`user` needs `driver`; otherwise the URL has the user");
@@ -154,6 +156,7 @@ fn decode_kafka(field: &Field) -> Option<Kafka> {
         config: keys.optional_or("config", BTreeMap::new(), decode_kafka_config),
         registry: keys.optional("registry", decode_registry),
     };
+
     keys.finish();
     if kafka.security.is_some() && kafka.login.is_some() {
         field.report("use only one of login and security");
@@ -248,6 +251,7 @@ fn decode_source(field: &Field) -> Source {
     source.never_edited = keys.optional_or("never_edited", false, Field::boolean);
     source.never_deleted = keys.optional_or("never_deleted", false, Field::boolean);
     source.safe_because = keys.optional("safe_because", validators::name);
+
     // Stored documents have this key. The position of every source is in Kafka.
     keys.optional("state", |f| f.one_of(&[("file", ()), ("kafka", ())]));
     source.every = keys.optional("every", validators::positive_span);
@@ -299,6 +303,7 @@ fn decode_window_step(field: &Field) -> Windows {
         join: None,
         skip_changes: false,
     };
+
     let Some(mut keys) = field.mapping() else { return windows };
     let engine_choices = [("native", Engine::Native), ("spark", Engine::Spark)];
     let emit_choices = [("final", Emit::Final), ("update", Emit::Update), ("both", Emit::Both)];
@@ -311,6 +316,7 @@ fn decode_window_step(field: &Field) -> Windows {
     if let Some(time) = keys.required("time", decode_event_time) {
         windows.time = time;
     }
+
     if let Some(window) = keys.required("window", decode_window_shape) {
         windows.window = window;
     }
@@ -359,6 +365,7 @@ fn decode_window_shape(field: &Field) -> Option<Shape> {
     let day = keys.optional("day", decode_daily_window);
     let week = keys.optional("week", decode_weekly_window);
     keys.finish();
+
     let key_count = match field.value() {
         yaml::Value::Map(entries) => entries.len(),
         _ => 0,
@@ -369,6 +376,7 @@ fn decode_window_shape(field: &Field) -> Option<Shape> {
             "{tumbling: 1m}, {hop: {size: 10m, every: 1m}}, {session: 15m}, {day: {timezone: Europe/Berlin}} or {week: {}}",
         );
     }
+
     tumbling.or(session).or(hop).or(day).or(week)
 }
 
@@ -392,6 +400,7 @@ fn decode_hopping_window(field: &Field) -> Option<Shape> {
     let size = keys.required("size", validators::positive_span);
     let every = keys.required("every", validators::positive_span);
     keys.finish();
+
     let size = size?;
     let every = every?;
     if every > size || size.ms / every.ms > 1000 {
@@ -437,6 +446,7 @@ pub(crate) fn decode_sink(field: &Field) -> Sink {
     let Some(mut keys) = field.mapping() else { return placeholder() };
     let kind_choices =
         [("lake", SinkKind::Lake), ("warehouse", SinkKind::Warehouse), ("nosql", SinkKind::Nosql)];
+
     match keys.required("kind", |f| f.one_of(&kind_choices)) {
         Some(SinkKind::Lake) => Sink::Lake(decode_lake(keys)),
         Some(SinkKind::Warehouse) => Sink::Warehouse(decode_warehouse(keys)),
@@ -580,6 +590,7 @@ fn decode_schedule(field: &Field) -> Option<Schedule> {
         backoff: keys.optional_or("backoff", defaults::backoff(), |f| f.integer(1..=10)),
         timeout: keys.optional_or("timeout", defaults::timeout(), validators::positive_span),
     };
+
     keys.finish();
     if schedule.cron.is_some() && schedule.every.is_some() {
         field.report("give either cron or every");

@@ -27,6 +27,7 @@ impl Pipeline {
         let Some(topic) = self.topics.get(name) else { return Vec::new() };
         let path = |key: &str| format!("topics.{name}.{key}");
         let is_expression = |key: &String| key.contains("${") || key.contains("#{");
+
         applicable([
             (topic.format != ValueFormat::Json, path("format"), "NiFi's flow writes only JSON"),
             (
@@ -52,6 +53,7 @@ impl Pipeline {
         let has_odd_name = |names: &[String]| !names.iter().all(|name| is_nifi_identifier(name));
         let names = "NiFi reads tables and columns whose names are letters, digits and `_`";
         let files = "a schema needs its absolute path on the NiFi machines";
+
         let has_rule = |test: fn(&Rule) -> bool| source.clean.iter().any(test);
         let limits = applicable([
             (self.kafka.is_none(), path("engine"), "NiFi needs the section kafka"),

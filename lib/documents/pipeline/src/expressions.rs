@@ -63,6 +63,7 @@ impl FromStr for Aggregate {
         if text == "count" {
             return Ok(Self::Count);
         }
+
         let call_parts = text.strip_suffix(')').and_then(|text| text.split_once('('));
         let (name, arguments) = call_parts.ok_or_else(syntax_error)?;
         if name == "quantile" {
@@ -75,10 +76,12 @@ impl FromStr for Aggregate {
                 crate::validators::is_field_name(field).then(|| field.to_owned()).ok_or_else(syntax_error)?;
             return Ok(Self::Quantile { field, per_mille });
         }
+
         let function = AGGREGATE_FUNCTIONS
             .iter()
             .find(|(candidate, _)| *candidate == name)
             .map(|(_, function)| *function);
+
         match function {
             Some(function) if crate::validators::is_field_name(arguments) => {
                 Ok(Self::Field(function, arguments.to_owned()))
@@ -145,6 +148,7 @@ impl FromStr for Partition {
                 excerpt(text)
             )
         };
+
         let (name, source_expression) = match text.split_once('=') {
             Some((name, source_expression)) => (Some(name), source_expression),
             None => (None, text),
@@ -160,6 +164,7 @@ impl FromStr for Partition {
             None if source_expression.contains(['(', ')']) => return Err(syntax_error()),
             None => PartitionSource::Field(source_expression.to_owned()),
         };
+
         let field = match &source {
             PartitionSource::Topic => "topic",
             PartitionSource::Field(field) => field,
@@ -169,6 +174,7 @@ impl FromStr for Partition {
         if !crate::validators::is_field_name(field) {
             return Err(syntax_error());
         }
+
         let name = name.unwrap_or(source_expression);
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '_';
         if !(1..=128).contains(&name.len()) || !name.chars().all(is_allowed) {

@@ -110,6 +110,7 @@ impl FromStr for FieldPath {
                 "`{path_excerpt}`: a field's name is 1 to 256 bytes without control characters"
             ));
         }
+
         let nested_names = names.split_off(1);
         Ok(Self(Segments {
             top_level_name: names.swap_remove(0),
@@ -156,6 +157,7 @@ mod tests {
             assert_eq!(path.to_string(), canonical_text);
             assert_eq!(canonical_text.parse(), Ok(path));
         }
+
         for bad in ["", "/", "a..b", "/a~2", "a\n", "a."] {
             assert!(bad.parse::<FieldPath>().is_err(), "{bad}");
         }

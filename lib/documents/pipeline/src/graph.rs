@@ -131,6 +131,7 @@ impl<'a> Graph<'a> {
                 }
             }
         }
+
         consumers
     }
 

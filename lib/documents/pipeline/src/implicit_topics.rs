@@ -61,6 +61,7 @@ impl Pipeline {
                 topics.insert(Self::reject_topic(name), beside(name));
             }
         }
+
         for step in &self.windows {
             let config = [("max.message.bytes".to_owned(), LATE_MESSAGE_BYTES.to_owned())].into();
             topics.insert(self.late_topic(step), Topic { config, ..beside(&step.to) });
@@ -71,6 +72,7 @@ impl Pipeline {
         if self.dbt.is_some() {
             topics.insert(self.dbt_topic(), Topic { partitions: 1, ..Topic::default() });
         }
+
         for (name, topic) in &self.topics {
             topics.insert(name.clone(), self.with_default_config(name, topic));
         }
@@ -121,6 +123,7 @@ windows:
      aggregates: {n: count}}
   - {name: n, engine: spark, from: [W], to: P.reject, time: {field: ts, watermark: 1m}, window: {tumbling: 1m}, aggregates: {n: count}}
 ";
+
         let pipeline = crate::parse(pipeline_yaml).unwrap();
         let topics = pipeline.all_topics();
         let summaries: Vec<_> = topics

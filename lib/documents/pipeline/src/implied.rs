@@ -67,6 +67,7 @@ impl Pipeline {
                 further_sinks.extend(parts);
             }
         }
+
         self.sinks.append(&mut further_sinks);
     }
 }

@@ -80,6 +80,7 @@ pub fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
         pipeline.edges = graph::Edges::new(pipeline);
         check::check(pipeline, &tree, &problems);
     }
+
     yaml::refuse_empty_protections(text, &tree, &switches::PROTECTIONS, &problems);
 
     if problems.is_empty()
@@ -157,6 +158,7 @@ mod tests {
             single_problem("to: V", "to: T"),
             "sources[0].to: no topic `T`; there are: P, Q, R, S, V, W, X, Y"
         );
+
         assert!(
             single_problem("from: [V], to: P", "from: [U], to: P")
                 .starts_with("windows[0].from[0]: no topic")
@@ -229,6 +231,7 @@ mod tests {
             single_problem("{one_of: {country: [DE, FR, IT, PL]}}", "{match: {country: \"[\"}}")
                 .contains("match")
         );
+
         assert_eq!(
             single_problem("{trim: [customer]}", "{jq: \".a | nonsense\"}"),
             "sources[0].clean[2].jq: no filter nonsense"
@@ -287,6 +290,7 @@ mod tests {
             sink_problems("s3://b/p", "url: \"redshift://app@c/d\", role: default, version_field: rev"),
             ""
         );
+
         assert!(sink_problems("file:x", "url: \"redshift-serverless://w/d\"").contains("only loads from S3"));
         assert!(
             sink_problems("s3://b/p", "url: \"postgres://u@h/d\", role: default")
@@ -305,6 +309,7 @@ mod tests {
         );
         assert!(parse(&declared).is_ok());
         assert!(in_nifi("engine: nifi, safe_because: one writer").is_err());
+
         assert!(in_nifi("engine: nifi").is_err());
         assert!(
             single_problem("overlap: 5s", "engine: nifi").starts_with("sources[0].cursor: NiFi compares")

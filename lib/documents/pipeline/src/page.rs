@@ -79,6 +79,7 @@ fn decode_chart(field: &Field) -> Option<Chart> {
         lake: keys.optional("lake", validators::label),
         warehouse: keys.optional("warehouse", validators::label),
     };
+
     keys.finish();
     if chart.lake.is_some() && chart.warehouse.is_some() {
         field.report("give either lake or warehouse");
@@ -119,6 +120,7 @@ impl Pipeline {
                 problems.push((format!("page.charts[{index}].lake"), reason));
             }
         }
+
         problems
     }
 }

@@ -284,6 +284,7 @@ fn decode_lookup(field: &Field) -> Option<Lookup> {
         lake: keys.optional("lake", validators::label),
         table: keys.required("table", validators::name).unwrap_or_default(),
     };
+
     keys.finish();
     if lookup.database.is_some() == lookup.lake.is_some() {
         field.report("give either database or lake");
@@ -347,6 +348,7 @@ impl Pipeline {
         if !query.key.is_empty() && self.topics.get(&query.to).is_some_and(|topic| topic.key != query.key) {
             report("key", "its topic has another `key`; leave one out");
         }
+
         if query.emit == QueryEmit::Update
             && self.topics.get(&query.to).is_some_and(|topic| topic.key.is_empty())
         {
@@ -355,11 +357,13 @@ impl Pipeline {
                 "with emit: update, the topic needs the `key` by which a result replaces an earlier one",
             );
         }
+
         for (name, lookup) in &query.lookups {
             let key = format!("lookups.{name}");
             if query.from.keys().any(|input| input.eq_ignore_ascii_case(name)) {
                 report(&key, "`from` also has a table of this name");
             }
+
             match &lookup.database {
                 Some(database) if !self.databases.contains_key(database) => {
                     report(&key, &format!("no database `{database}`"));
@@ -370,6 +374,7 @@ impl Pipeline {
                 _ => {}
             }
         }
+
         problems
     }
 }

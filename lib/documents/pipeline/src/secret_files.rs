@@ -22,12 +22,14 @@ impl SecretFiles for Pipeline {
                 map_url(&mut database.url, locate);
             }
         }
+
         self.kafka.map_paths(locate);
         let rules = (self.sources.iter_mut().flat_map(|source| &mut source.clean))
             .chain(self.transforms.iter_mut().flat_map(|transform| &mut transform.clean));
         for rule in rules {
             rule.map_paths(locate);
         }
+
         for sink in &mut self.sinks {
             match sink {
                 Sink::Lake(lake) => {
@@ -87,6 +89,7 @@ impl SecretFiles for Kafka {
         for (_, path) in self.config.iter_mut().filter(|(name, _)| name.ends_with(".location")) {
             *path = locate(path);
         }
+
         if let Some(registry) = &mut self.registry {
             map_url(&mut registry.url, locate);
             registry.password.map_paths(locate);

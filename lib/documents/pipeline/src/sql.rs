@@ -98,6 +98,7 @@ fn defined_names(words: &[String]) -> BTreeSet<&str> {
         }
         names.extend(before.last().map(|name| name.trim_matches('`')));
     }
+
     names
 }
 

@@ -108,6 +108,7 @@ impl Pipeline {
             StepId::Query(n) => (format!("queries[{n}]"), StepKind::Query(&self.queries[n])),
             StepId::Sink(n) => (format!("sinks[{n}]"), StepKind::Sink(&self.sinks[n])),
         };
+
         let (name, inputs, output) = match kind {
             StepKind::Source(source) => (&source.name, Vec::new(), Some(&source.to)),
             StepKind::Capture(capture) => (&capture.name, Vec::new(), None),

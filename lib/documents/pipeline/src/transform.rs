@@ -40,6 +40,7 @@ impl Pipeline {
         let (Some(from), Some(to)) = (self.topics.get(&step.from), self.topics.get(&step.to)) else {
             return Vec::new();
         };
+
         let path = |key: &str| format!("transforms[{index}].{key}");
         applicable([
             (from.format != ValueFormat::Json, path("from"), "a transform reads only JSON"),

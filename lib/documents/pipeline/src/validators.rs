@@ -102,10 +102,12 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
         }
         return if is_valid { Some(url_text) } else { None };
     }
+
     let authority = url_text.split_once("://").map_or("", |(_, rest)| rest);
     let authority = authority.split(['/', '?']).next().unwrap_or_default();
     let has_password_parameter =
         url_text.split(['?', '&', ';']).skip(1).any(|pair| pair.starts_with("password="));
+
     // Oracle's form is `jdbc:oracle:thin:USER/PASSWORD@HOST`.
     let has_oracle_login = scheme == "jdbc"
         && url_text.split_once('@').is_some_and(|(start, _)| start.contains('/') && !start.contains("//"));
@@ -116,6 +118,7 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
         field.report_with_hint("no password in a URL here: this file is shared", "env:NAME or file:PATH");
         return None;
     }
+
     let after_scheme = url_text.get(scheme.len() + 1..).unwrap_or_default();
     let is_valid = (schemes.contains(&canonical_scheme(&url_text))
         || schemes == ["jdbc"] && scheme == "jdbc")
@@ -124,6 +127,7 @@ pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
     if !is_valid {
         field.report(format!("expected {}, or env:NAME, file:PATH", describe_schemes(schemes)));
     }
+
     if is_valid { Some(url_text) } else { None }
 }
 

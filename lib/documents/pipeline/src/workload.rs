@@ -63,6 +63,7 @@ impl Workload {
             "spark.sql.session.timeZone=UTC".to_owned(),
             format!("spark.sql.shuffle.partitions={}", count * PARTITIONS_PER_EXECUTOR),
         ];
+
         let cpu = self
             .millicores
             .map(|millicores| format!("spark.kubernetes.executor.request.cores={millicores}m"));
@@ -115,6 +116,7 @@ impl Pods {
                 tolerations.iter().map(|key| json!({"key": key, "operator": "Exists"})).collect(),
             ),
         ];
+
         for (field, value) in
             settings.into_iter().filter(|(_, value)| ![json!(null), json!([]), json!({})].contains(value))
         {
@@ -183,6 +185,7 @@ pub(crate) fn decode_nifi(field: &Field) -> Option<Nifi> {
         field.report("expected https://HOST:PORT");
         None
     };
+
     let nifi = Nifi {
         url: keys.optional("url", url),
         token_file: keys.optional("token_file", validators::file),
@@ -192,6 +195,7 @@ pub(crate) fn decode_nifi(field: &Field) -> Option<Nifi> {
         ca_file: keys.optional("ca_file", validators::file),
         drivers: keys.optional("drivers", validators::file),
     };
+
     keys.finish();
     if nifi.user.is_some() != nifi.password.is_some() || nifi.user.is_some() && nifi.token_file.is_some() {
         field.report("give both user and password, or token_file");

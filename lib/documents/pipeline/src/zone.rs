@@ -135,6 +135,7 @@ mod tests {
         for name in ["UTC", "Europe/Berlin", "America/Argentina/Buenos_Aires", "Etc/GMT-2", "EST5EDT"] {
             assert_eq!(name.parse::<Zone>().map(|zone| zone.to_string()).as_deref(), Ok(name));
         }
+
         for (input, suggestion) in [
             ("Tokyo", "Asia/Tokyo"),
             ("new york", "America/New_York"),

@@ -45,6 +45,7 @@ fn reports_every_invalid_value_at_its_path() {
         let pipeline = pipeline::parse(text).unwrap_or_else(|problems| panic!("{problems:#?}"));
         let normalized_document = serde_json::to_value(&pipeline).unwrap();
         assert_eq!(pipeline::parse(&normalized_document.to_string()).as_ref(), Ok(&pipeline));
+
         let mut scalars = Vec::new();
         collect_scalars(&normalized_document, String::new(), String::new(), &mut scalars);
         for (pointer, path) in scalars {
@@ -59,6 +60,7 @@ fn reports_every_invalid_value_at_its_path() {
             checked_count += 1;
         }
     }
+
     assert!(checked_count > 200, "{checked_count}");
 }
 

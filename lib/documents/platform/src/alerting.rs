@@ -134,6 +134,7 @@ impl WebhookFormat {
             ends_at,
             routing_key,
         } = fields;
+
         // Unlike a text block, a text run has no Markdown.
         let paragraph = |text: &str, weight: &str| json!({"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": text, "weight": weight}]});
         match self {
@@ -182,6 +183,7 @@ impl WorkingHours {
                 .iter()
                 .position(|day| day.eq_ignore_ascii_case(name))
         };
+
         let minute = |time: &str| {
             let (hour, minute) = time.split_once(':')?;
             let hour = u16::from(hour.parse::<u8>().ok()?);

@@ -157,6 +157,7 @@ impl Addon {
     fn resolve(mut self) -> Self {
         let Some(entry) = self.catalog_entry() else { return self };
         self.is_built_in = true;
+
         // MetalLB's speakers use the host's network, and the pods that prepare local volumes mount its directories.
         self.privileged |= ["metallb", "local-path"].contains(&entry.name);
         self.namespace.get_or_insert_with(|| entry.namespace.into());
@@ -169,6 +170,7 @@ impl Addon {
                 (Some(chart.into()), Some(repo))
             };
         }
+
         self
     }
 }
@@ -199,6 +201,7 @@ impl Platform {
                 let namespace = if *operator == "strimzi" { addon.namespace.clone() } else { None };
                 resolved.push(Addon { namespace, ..companion(operator) }.resolve());
             }
+
             let mut addon = addon.clone().resolve();
 
             // Objects of a chart's own kinds can be applied only after it, and deleted only before it.
@@ -210,6 +213,7 @@ impl Platform {
                     continue;
                 }
             };
+
             let mut objects =
                 Addon { namespace: addon.namespace.clone(), is_built_in: true, ..companion(name) };
             if addon.remove {
@@ -221,6 +225,7 @@ impl Platform {
                 resolved.push(addon);
             }
         }
+
         resolved
     }
 
@@ -233,6 +238,7 @@ impl Platform {
         if self.built_in_addon("traefik").is_some() {
             ports.extend([("http".into(), Some(80), 80), ("https".into(), Some(443), 443)]);
         }
+
         // Kubernetes assigns the first 86 node ports last, so no other Service has them by chance.
         if self.built_in_addon("elastic").is_some() {
             ports.push(("elasticsearch".into(), port(self.endpoints.elasticsearch.first()), 20));
@@ -244,6 +250,7 @@ impl Platform {
             let brokers = 0..addon.replicas();
             ports.extend(brokers.map(|id| (format!("kafka-{id}"), bootstrap.checked_add(1 + id), 30 + id)));
         }
+
         let range = self.node_port_range();
         let listener = |(name, port, offset): (String, Option<u16>, u16)| {
             let port = port?;
@@ -255,6 +262,7 @@ impl Platform {
                 None => Listener { name, port, node_port, ..Listener::default() },
             })
         };
+
         let mut listeners: Vec<_> = ports.into_iter().filter_map(listener).collect();
         // A client that knows a broker's port does not need the bootstrap port.
         if let Some(bootstrap) = listeners.iter().find(|listener| listener.name == "kafka").cloned() {

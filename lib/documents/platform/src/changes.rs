@@ -205,6 +205,7 @@ fn compare(prefix: &str, keys: &[Key], before: &Value, after: &Value, changes: &
         } else {
             vec![(path, before, after)]
         };
+
         for (path, before, after) in pairs.into_iter().filter(|(_, before, after)| before != after) {
             if key.children.is_empty() || !before.is_object() || !after.is_object() {
                 changes.push(KeyChange {
@@ -246,12 +247,14 @@ fn refine(mut change: KeyChange, before: &Platform, after: &Platform) -> Vec<Key
                 .into_iter()
                 .collect();
         }
+
         if change.key == format!("addons[{name}].values")
             && let Some((old, new)) = old.zip(new)
         {
             return crate::catalog::value_changes(old, new).unwrap_or_else(|| vec![change]);
         }
     }
+
     // A group that comes, or selects other nodes, brings its taints to them.
     if let Some(group) = change.item_of("cluster.node_groups").and_then(|index| index.parse::<usize>().ok())
         && let Some(group) = after.cluster.node_groups.get(group)
@@ -265,6 +268,7 @@ fn refine(mut change: KeyChange, before: &Platform, after: &Platform) -> Vec<Key
     if change.class == ChangeClass::DeletesData && is_raised {
         change.class = ChangeClass::AtOnce;
     }
+
     let is_held = |platform: &Platform, vip| platform.all_vips().any(|held| held == vip);
     if change.key == "network.vips"
         && after.network.api_endpoint.is_none()
@@ -285,6 +289,7 @@ pub fn key_classes() -> Vec<(String, ChangeClass)> {
             list(&(path + if key.is_collection { "[]." } else { "." }), key.children, classes);
         }
     }
+
     let mut classes = Vec::new();
     list("", Platform::keys(), &mut classes);
     let values = crate::catalog::VALUE_CLASSES.iter();
@@ -369,6 +374,7 @@ mod tests {
             key.rsplit_once('.')
                 .is_none_or(|(section, _)| classes.get(section.trim_end_matches("[]")) != Some(class))
         };
+
         for class in ChangeClass::ALL {
             let keys = classes.iter().filter(|(key, own)| **own == class && differs_from_section(key, own));
             let expected = keys.map(|(key, _)| key.as_str()).collect::<Vec<_>>().join(", ");

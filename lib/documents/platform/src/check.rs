@@ -58,6 +58,7 @@ pub(crate) fn validate(platform: &Platform, tree: &Node, problems: &Problems, ch
     validator.check_vips();
     validator.check_priorities();
     validator.check_ports();
+
     validator.check_listeners();
     validator.check_flags();
     validator.check_version_skew();
@@ -65,6 +66,7 @@ pub(crate) fn validate(platform: &Platform, tree: &Node, problems: &Problems, ch
         validator.check_overlaps();
         validator.check_site_balancer();
     }
+
     if is_fully_decoded {
         validator.check_quorum();
         validator.check_balancers();

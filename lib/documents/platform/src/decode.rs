@@ -38,6 +38,7 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     if root.reject_other_document(&other_formats) {
         return None;
     }
+
     let mut keys = root.mapping()?;
     let version = keys.required("version", |f| f.integer(1..=1)).unwrap_or_default();
     let cluster = keys.required("cluster", decode_cluster);
@@ -73,6 +74,7 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
             accept.push(key.to_owned());
         }
     }
+
     Some(Platform {
         version,
         cluster: cluster?,
@@ -132,6 +134,7 @@ fn decode_cluster_protections(keys: &mut MappingReader, cluster: &mut Cluster) {
     if has_flag(api_flags, "encryption-provider-config") {
         encryption = None;
     }
+
     if has_flag(api_flags, "admission-control-config-file") {
         pod_security = None;
     }
@@ -149,6 +152,7 @@ fn decode_cluster_protections(keys: &mut MappingReader, cluster: &mut Cluster) {
         certificates,
         protection::decode_kubelet_certificates,
     );
+
     cluster.certificate_renewal = decode_protection(
         keys,
         "certificate_renewal",
@@ -233,6 +237,7 @@ fn decode_cni(field: &Field) -> Option<Cni> {
         field.report_with_hint("this key is for Calico", "write `other_cni: {addon: NAME}` instead");
         return None;
     }
+
     let mut keys = field.mapping()?;
     let encap_choices = [
         ("none", Encap::None),
@@ -241,6 +246,7 @@ fn decode_cni(field: &Field) -> Option<Cni> {
         ("vxlan", Encap::Vxlan),
         ("vxlan-cross-subnet", Encap::VxlanCrossSubnet),
     ];
+
     let cni = Cni {
         calico: keys.required("calico", rules::version).unwrap_or_default(),
         manifest: keys.optional("manifest", operation::path_or_url),
@@ -312,6 +318,7 @@ fn decode_cidr(field: &Field, family: Family) -> Option<Cidr> {
         );
         return None;
     }
+
     Some(cidr)
 }
 
@@ -456,6 +463,7 @@ fn decode_host(field: &Field, host_defaults: &Defaults) -> Host {
         is_implicit_etcd_member: false,
         ssh: host_defaults.ssh.clone(),
     };
+
     let Some(mut keys) = field.mapping() else { return host };
     host.name = keys.required("name", rules::dns_label).unwrap_or_default();
     host.roles = keys.required("roles", decode_roles).unwrap_or_default();
@@ -464,6 +472,7 @@ fn decode_host(field: &Field, host_defaults: &Defaults) -> Host {
     host.interface = keys.optional("interface", rules::interface);
     host.priority = keys.optional("priority", |f| f.integer(1..=254));
     host.bmc = keys.optional("bmc", decode_bmc);
+
     host.uuid = keys.optional("uuid", install::decode_uuid);
     host.install = keys.optional("install", install::decode_install);
     host.labels = keys.optional_or("labels", BTreeMap::new(), decode_labels);
@@ -483,6 +492,7 @@ fn decode_roles(field: &Field) -> Option<Vec<Role>> {
     if roles.len() < listed_count {
         field.report("a role occurs twice");
     }
+
     if is_empty_list(field) {
         field.report_with_hint("at least one role is required", "lb, control-plane, etcd, worker, monitor");
     }
@@ -498,6 +508,7 @@ fn decode_bmc(field: &Field) -> Option<Bmc> {
     let password = keys.optional("password", rules::secret_reference);
     let fingerprint = keys.optional("fingerprint", rules::fingerprint);
     let ca_file = keys.optional("ca_file", rules::path);
+
     let legacy_ciphers = keys.optional_or("legacy_ciphers", false, Field::boolean);
     keys.finish();
     if fingerprint.is_some() && ca_file.is_some() {

@@ -13,6 +13,7 @@ fn add_stacked_etcd_roles(hosts: &mut [Host]) {
     if hosts.iter().any(|host| host.has_role(Role::Etcd) && !host.has_role(Role::ControlPlane)) {
         return;
     }
+
     let has_explicit_members = hosts.iter().any(|host| host.has_role(Role::Etcd));
     for host in
         hosts.iter_mut().filter(|host| host.has_role(Role::ControlPlane) && !host.has_role(Role::Etcd))
@@ -30,6 +31,7 @@ fn fill_balancer_settings(platform: &mut Platform) {
     let mut balancers: Vec<_> = platform.hosts.iter_mut().filter(|host| host.has_role(Role::Lb)).collect();
     let spacing = priority_step(balancers.len());
     let has_priorities = balancers.iter().any(|host| host.priority.is_some());
+
     for (index, host) in balancers.iter_mut().enumerate() {
         if host.interface.is_none() {
             host.interface.clone_from(&interface);

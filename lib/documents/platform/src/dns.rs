@@ -57,6 +57,7 @@ fn decode_zones(field: &Field, cluster_domain: &str) -> Option<BTreeMap<String, 
             value.report("this zone occurs twice");
         }
     }
+
     Some(zones)
 }
 

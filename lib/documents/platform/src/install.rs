@@ -135,6 +135,7 @@ mod tests {
             is_same("33221100-5544-7766-8899-AABBCCDDEEFF")
                 && is_same("ffeeddcc-bbaa-9988-7766-554433221100")
         );
+
         assert!(!is_same("00112233-4455-6677-8899-aabbccddeefe"));
         let placeholders = [
             "00000000-0000-0000-0000-000000000000",

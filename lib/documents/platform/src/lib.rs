@@ -125,6 +125,7 @@ fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Prob
         platform.add_monitor_settings();
         check::validate(platform, &tree, &problems, check_overlaps);
     }
+
     yaml::refuse_empty_protections(text, &tree, &switches::PROTECTIONS, &problems);
 
     if problems.is_empty()

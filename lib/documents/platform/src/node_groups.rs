@@ -96,6 +96,7 @@ impl Platform {
                 settings.taints.push(taint.clone());
             }
         }
+
         settings
     }
 
@@ -165,9 +166,11 @@ mod tests {
                 crate::setup_problems(&document).iter().filter(|found| found.part == "groups").count(),
             )
         };
+
         assert_eq!(counts("name=w1 || name=w2"), (0, 0));
         assert_eq!(counts("name=w1 || name=W2"), (1, 0));
         assert_eq!(counts("role=worker && name!=W2"), (0, 1));
+
         // The worker w9 may have left the cluster.
         assert_eq!(counts("role=worker && name!=w9"), (1, 0));
     }

@@ -223,6 +223,7 @@ impl Platform {
         if let Some(image) = &mut self.host_image {
             paths.extend(image.directory.iter_mut().chain([&mut image.authorized_keys]));
         }
+
         let sources = self.packages.kubernetes.iter_mut().chain(&mut self.packages.docker);
         paths.extend(sources.filter_map(|source| source.key.as_mut()));
         for ssh in self.hosts.iter_mut().map(|host| &mut host.ssh).chain([&mut self.defaults.ssh]) {
@@ -231,6 +232,7 @@ impl Platform {
             }
             paths.extend(ssh.config.as_mut());
         }
+
         for path in paths.into_iter().filter(|path| !path.contains("://")) {
             *path = join(path);
         }
@@ -252,6 +254,7 @@ impl Platform {
             .chain(network.api_name.clone())
             .chain(network.domain.iter().map(|domain| format!(".{domain}")))
             .chain(network.proxy.iter().flat_map(|proxy| proxy.no_proxy.clone()));
+
         for entry in candidates {
             if !entries.contains(&entry) {
                 entries.push(entry);

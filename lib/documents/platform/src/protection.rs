@@ -104,6 +104,7 @@ impl Platform {
                 other.port.contains(open.port)
                     && (other.allow.is_empty() || has_all_sources && other.port == open.port)
             };
+
             let mut others = entries.iter().enumerate().filter(|(n, other)| *n < index || *other != open);
             if let Some((n, _)) = others.find(|(_, other)| covers(other)) {
                 return Some(format!("{} has no effect beside firewall.open[{n}]", open.port));
@@ -115,6 +116,7 @@ impl Platform {
                     None
                 };
             }
+
             let unlimited =
                 public.iter().find(|port| open.port.contains(**port) && self.port_limit(**port).is_none())?;
             Some(format!("{unlimited} stays open to all, since a range does not limit it"))
@@ -136,6 +138,7 @@ impl Platform {
             .get("kafka")
             .and(self.endpoints.kafka.first())
             .and_then(|server| host_and_port(server));
+
         // The hosts' document has no add-ons, but keeps their listeners if there are balancers.
         let mut listeners = self.addon_listeners();
         listeners.extend(self.load_balancing.iter().flat_map(|balancing| balancing.listeners.clone()));

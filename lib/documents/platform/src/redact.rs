@@ -23,6 +23,7 @@ impl Platform {
                 redact(value);
             }
         }
+
         if document == written {
             Some(text.to_owned())
         } else {

@@ -23,6 +23,7 @@ pub(crate) fn dns_label(field: &Field) -> Option<String> {
     } else {
         return Some(label);
     }
+
     None
 }
 
@@ -53,6 +54,7 @@ pub(crate) fn kubernetes_version(field: &Field) -> Option<String> {
         field.report(format!("expected a version in quotes, with its patch number, such as \"{number}.3\""));
         return None;
     }
+
     let version_text = field.text()?;
     let (numbers, has_valid_suffix) = split_version(version_text.trim_prefix('v'));
     let is_valid = numbers.len() == 3 && has_valid_suffix && numbers[0] == 1;
@@ -63,6 +65,7 @@ pub(crate) fn kubernetes_version(field: &Field) -> Option<String> {
         }
         (false, _) => field.report("expected a Kubernetes version such as \"1.36.3\""),
     }
+
     None
 }
 
@@ -88,6 +91,7 @@ fn split_version(version: &str) -> (Vec<u32>, bool) {
         Some(index) => (&version[..index], Some(&version[index + 1..])),
         None => (version, None),
     };
+
     // Reject `01` and `+1`, which `str::parse` would accept.
     let parse_component = |part: &str| {
         let is_canonical =
@@ -247,6 +251,7 @@ pub(crate) fn address(field: &Field) -> Option<IpAddr> {
         }
         return None;
     };
+
     if is_unreachable(address) {
         field.report(format!(
             "{address} is loopback, multicast or unspecified: other machines cannot reach it"
@@ -302,6 +307,7 @@ pub(crate) fn url(field: &Field) -> Option<String> {
         field.report("no user or password in a URL here");
         return None;
     }
+
     let is_valid = !host.is_empty() && is_config_safe(&url_text);
     if !is_valid {
         field.report("expected a URL that begins with https:// or http://");
@@ -323,6 +329,7 @@ pub(crate) fn autodetect(field: &Field) -> Option<String> {
             "expected first-found, kubernetes-internal-ip, can-reach=…, interface=…, skip-interface=… or cidr=…",
         );
     }
+
     if is_valid { Some(method_text) } else { None }
 }
 
@@ -372,6 +379,7 @@ mod tests {
         {
             assert!(validate(bad, |f| authority(f, false)).is_none(), "{bad}");
         }
+
         for good in ["registry.lan", "[fd00::1]"] {
             assert!(validate(good, |f| authority(f, true)).is_some(), "{good}");
         }

@@ -15,6 +15,7 @@ impl SecretFiles for Platform {
         for login in logins.chain(shipper).chain(of_nodes) {
             login.map_paths(locate);
         }
+
         let mut references: Vec<&mut String> =
             self.hosts.iter_mut().filter_map(|host| host.bmc.as_mut()?.password.as_mut()).collect();
         references.extend(self.tls.as_mut().map(|tls| &mut tls.key));
@@ -31,9 +32,11 @@ impl SecretFiles for Platform {
                 references.extend(notify.heartbeat.as_mut().and_then(|heartbeat| heartbeat.webhook.as_mut()));
             }
         }
+
         for reference in references {
             SecretRef::map_path_in(reference, locate);
         }
+
         for addon in &mut self.addons {
             let ca_key = if ["elastic", "cert-manager"].contains(&addon.name.as_str()) {
                 addon.values.get_mut("ca_key")

@@ -98,6 +98,7 @@ fn tokenize(text: &str) -> Vec<&str> {
         tokens.push(&remaining_text[..token_length]);
         remaining_text = remaining_text[token_length..].trim_start();
     }
+
     tokens
 }
 
@@ -137,6 +138,7 @@ fn parse_term(tokens: &mut Tokens, depth: usize) -> Result<Selector, String> {
                 let roles = Role::ALL.map(Role::name).join(", ");
                 return Err(format!("no role named `{pattern}`; there are: {roles}"));
             }
+
             match (operator, pattern) {
                 (Some("="), Some(pattern)) => Ok(Selector::Match(key.into(), pattern.into())),
                 (Some("!="), Some(pattern)) => {

@@ -87,6 +87,7 @@ fn ssh_entry(host: &Host) -> SshEntry {
     let ssh = host.ssh.clone();
     let is_by_name = ssh.by_name.unwrap_or(ssh.config.is_some());
     let sudo = ssh.sudo.unwrap_or(ssh.sudo_password.is_some());
+
     SshEntry {
         user: ssh.user,
         port: ssh.port,

@@ -40,6 +40,7 @@ fn requires_the_vip_family_on_every_balancer() {
         "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]\n  bmc_cidrs: [10.78.0.0/24]",
     );
     assert_eq!(problems, [""; 0]);
+
     let dual_stack_yaml = EXAMPLE
         .replace("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]")
         .replace("vips: [10.77.0.100]", "vips: [10.77.0.100, \"fd77::100\"]")
@@ -110,6 +111,7 @@ fn reports_a_missing_role_unless_it_is_misspelt() {
             "line 24 column 25: hosts[2].roles[0]: `control-plan` is not one of: lb, control-plane, etcd, worker, monitor; did you mean `control-plane`?"
         ]
     );
+
     let workers_only_yaml = EXAMPLE.replace("[control-plane, etcd]", "[worker]");
     assert_eq!(
         platform::parse(&workers_only_yaml).unwrap_err()[0].to_string(),
@@ -180,6 +182,7 @@ fn rejects_a_flag_only_if_another_field_sets_it() {
         let problems = problems_with_settings(&format!("{flags}\n  {section}"));
         assert!(problems[0].contains(&format!("{flag}: this flag conflicts with cluster.")), "{problems:?}");
     }
+
     assert_eq!(
         problems_with_settings("kubelet: {flags: {max_pods: 5}}"),
         ["cluster.kubelet.flags.max_pods: this flag conflicts with cluster.max_pods"]
@@ -198,6 +201,7 @@ fn validates_an_inline_audit_policy() {
     {
         assert_eq!(with_rule(rule), [""; 0]);
     }
+
     for rule in [
         "",
         "{level: metadata}",
@@ -210,6 +214,7 @@ fn validates_an_inline_audit_policy() {
     ] {
         assert_eq!(with_rule(rule).len(), 1, "{rule}");
     }
+
     assert_eq!(problems_with_settings("audit: {level: request, policy: {rules: [{level: None}]}}").len(), 1);
 }
 
@@ -228,6 +233,7 @@ fn node_ports_follow_the_range_of_the_api_server() {
         without_positions(&document),
         ["load_balancing.listeners[0].node_port: 8080 is not a node port: their range is 30000 to 32767"]
     );
+
     for (range, problem_count) in [("8000-9000", 0), ("8000+80", 0), ("8000+79", 1), ("9000-8000", 2)] {
         let flags = format!("cluster:\n  api_server: {{flags: {{service-node-port-range: {range}}}}}\n");
         assert_eq!(
@@ -271,6 +277,7 @@ fn a_bmc_takes_references_to_secrets_and_one_kind_of_trust() {
         ""
     );
     assert_eq!(problems("ca_file: /etc/bmc.pem"), "");
+
     assert!(
         problems(&format!("ca_file: /etc/bmc.pem, fingerprint: '{fingerprint}'")).contains("only one of")
     );

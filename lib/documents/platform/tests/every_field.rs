@@ -300,6 +300,7 @@ fn reports_an_unknown_key_in_every_mapping() {
         "endpoints",
         "endpoints.zabbix",
     ];
+
     for path in mappings {
         let mut document = full_document();
         let mapping = if path.is_empty() { &mut document } else { value_at(&mut document, path) };
@@ -344,6 +345,7 @@ fn reports_each_missing_required_field() {
         "hosts[2].bmc.address",
         "endpoints.zabbix.server",
     ];
+
     for path in required_paths {
         let mut document = full_document();
         let (parent, key) = path.rsplit_once('.').unwrap_or(("", path));
@@ -372,6 +374,7 @@ fn reports_all_invalid_fields_at_once() {
         *value_at(&mut document, path) = json!([[1]]);
         invalid_paths.insert(path);
     }
+
     let reported_problems = problems(&document);
     let reported_paths: BTreeSet<&str> = reported_problems.iter().map(|p| p.path.as_str()).collect();
     assert_eq!(reported_paths, invalid_paths);
@@ -386,6 +389,7 @@ fn schema_entry<'a>(schema: &'a Value, path: &str) -> Option<&'a Value> {
         }
         entry["$ref"].as_str().and_then(|name| root.pointer(name.trim_start_matches('#'))).unwrap_or(entry)
     }
+
     path.split(['.', '[']).try_fold(schema, |entry, step| {
         let entry = resolve_ref(schema, entry);
         match step.strip_suffix(']') {
@@ -410,6 +414,7 @@ fn schema_and_man_page_cover_every_field() {
     let man_page = read_file("man/bareplane-platform.5");
     let mut all_paths = BTreeSet::new();
     collect_paths(&full_document(), "", &mut all_paths);
+
     for path in all_paths {
         assert!(schema_entry(&schema, &path).is_some(), "schemas/platform.json lacks {path}");
         let name = path.replace("hosts[2]", "hosts[]").replace("listeners[1]", "listeners[]");

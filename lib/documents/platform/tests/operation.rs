@@ -16,6 +16,7 @@ fn document(settings: &[(&str, Value)]) -> String {
             {"name": "w1", "roles": ["worker"], "ip": "10.1.0.9"},
         ],
     });
+
     for (path, value) in settings {
         let field = path.split('.').fold(&mut document, |parent, key| match key.parse::<usize>() {
             Ok(index) => &mut parent[index],
@@ -102,9 +103,11 @@ fn the_sites_balancer_is_a_virtual_address_or_an_endpoint() {
     assert_eq!(setup_problems(&[three_control_planes()]), ["init network.api_endpoint"]);
     let other_family = ("network.vips", json!(["fd01::9"]));
     assert_eq!(setup_problems(&[three_control_planes(), other_family]), ["init network.api_endpoint"]);
+
     let vips = ("network.vips", json!(["192.0.2.9"]));
     assert!(setup_problems(&[three_control_planes(), vips.clone()]).is_empty());
     assert_eq!(refused_paths(&[vips, ("load_balancing.vrid", json!(1))]), ["network.vips[0]", "hosts"]);
+
     for (text, expected) in [("lb:443", ("lb", 443)), ("fd09::1", ("fd09::1", 6443)), ("[::2]:1", ("::2", 1))]
     {
         let settings = [three_control_planes(), ("network.api_endpoint", json!(text))];
@@ -120,10 +123,12 @@ fn names_the_part_that_would_fail() {
     assert_eq!(setup_problems(&[("network.api_port", json!(2379))]), ["init network.api_port"]);
     let ipv6_only = [("hosts.1.ip", Value::Null), ("hosts.1.ip6", json!("fd01::9"))];
     assert_eq!(setup_problems(&ipv6_only), ["join hosts[1].ip"]);
+
     let containerd = ("cluster.runtime.containerd", json!("1.7"));
     assert!(setup_problems(std::slice::from_ref(&containerd)).is_empty());
     let found = setup_problems(&[containerd, ("cluster.kubernetes", json!("1.38.0"))]);
     assert_eq!(found, ["packages cluster.runtime.containerd"]);
+
     let balancer = [
         ("hosts.1.roles", json!(["lb", "worker"])),
         ("network.vips", json!(["10.1.0.100"])),
@@ -152,6 +157,7 @@ fn records_have_the_resolved_login() {
         ("hosts.1.ssh", json!({"host": "box", "sudo": false, "config": "/etc/c"})),
     ]);
     platform.resolve_paths(Path::new("/site"));
+
     let logins: Vec<_> = platform.host_entries().map(|entry| json!(entry.ssh)).collect();
     let first = json!({"user": null, "port": 22, "key": null, "host": "cp1", "config": "/site/ssh", "sudo": true,
         "sudo_password": "file:/site/pw"});
@@ -180,6 +186,7 @@ fn the_cluster_and_the_exceptions_bypass_the_proxy() {
     ] {
         assert_eq!(platform.proxy_for(direct), None, "{direct}");
     }
+
     for proxied in ["registry.k8s.io", "corp", "xm.example", "10.4.0.1"] {
         assert_eq!(platform.proxy_for(proxied), Some("http://p:3128"), "{proxied}");
     }

@@ -41,6 +41,7 @@ pub fn encode(path: &str, mode: u32, size: u64, modified_at_secs: u64) -> Option
     {
         encode_number(&mut block[field], number);
     }
+
     block[TYPE_FLAG] = if path.ends_with('/') { b'5' } else { b'0' };
     block[MAGIC_AND_VERSION].copy_from_slice(b"ustar\x0000");
     let checksum = format!("{:06o}\0 ", checksum(&block, i64::from));

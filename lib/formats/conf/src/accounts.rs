@@ -85,6 +85,7 @@ impl ShadowEntry {
         if self.expires_on.is_some_and(|day| today >= day) {
             return Expiry::Account;
         }
+
         if self.changed_on == Some(0) {
             return Expiry::Password;
         }
@@ -146,6 +147,7 @@ pub fn parse_shadow(text: &str) -> Vec<ShadowEntry> {
         let parse_days_field = |index: usize| {
             fields.get(index)?.parse().ok().filter(|parse_days_field: &i64| *parse_days_field >= 0)
         };
+
         Some(ShadowEntry {
             line,
             name: name.to_owned(),

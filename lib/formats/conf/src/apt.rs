@@ -238,16 +238,19 @@ impl SourcesFile {
             position = start + length;
             Some(start..position)
         };
+
         let type_span = next_word()?;
         if !matches!(&self.contents[type_span.clone()], "deb" | "deb-src") {
             return None;
         }
+
         let mut uri = next_word()?;
         let mut brackets = None;
         if self.contents[uri.clone()].starts_with('[') {
             brackets = Some(uri.clone());
             uri = next_word()?;
         }
+
         let suite = next_word()?;
         let mut suites_end = suite.end;
         let mut components = Vec::new();
@@ -255,6 +258,7 @@ impl SourcesFile {
             suites_end = component.end;
             components.push(self.contents[component].to_owned());
         }
+
         let source = Source {
             line: line_number(index),
             enabled: true,
@@ -283,6 +287,7 @@ impl SourcesFile {
             }
             return;
         };
+
         let options_text = self.contents[brackets.clone()].trim_matches(['[', ']']).to_owned();
         let has_name =
             |option: &&str| option.split('=').next().is_some_and(|key| key.eq_ignore_ascii_case(name));
@@ -294,6 +299,7 @@ impl SourcesFile {
             (None, Some(value)) => options.push(format!("{name}={value}")),
             (None, None) => return,
         }
+
         if options.is_empty() {
             self.contents.replace_range(entry.type_span.end..entry.uri.start, " ");
         } else {
@@ -327,6 +333,7 @@ impl SourcesFile {
                 is_in_stanza = true;
             }
         }
+
         stanzas
     }
 
@@ -352,12 +359,14 @@ impl SourcesFile {
                 name => source.options.push((name.to_owned(), field_value)),
             }
         }
+
         if source.types.is_empty() { None } else { Some(source) }
     }
 
     fn set_field(&mut self, index: usize, name: &str, value: Option<&str>) {
         let stanzas = self.stanzas();
         let Some(fields) = stanzas.get(index) else { return };
+
         // If a field is repeated, apt uses the last one.
         let existing_field = fields.iter().rfind(|field| field.name.eq_ignore_ascii_case(name));
         match (existing_field, value) {
@@ -455,6 +464,7 @@ mod tests {
             (2, "http://a/x", "/")
         );
         assert_eq!(sources[0].option("signed-by"), Some("/k#1.gpg"));
+
         assert_eq!(
             (sources[1].types[0].as_str(), sources[1].components.join(" ")),
             ("deb-src", "c d".into())
@@ -493,6 +503,7 @@ mod tests {
             edit(&mut sources_file, &source);
             sources_file.contents
         };
+
         let sources_text = "a\n deb [ trusted=yes arch=amd64 ] http://a/ b  c # x\r\n";
         assert_eq!(
             apply_edit(sources_text, &|l, s| l.set_uri(s, "http://z")),
@@ -502,6 +513,7 @@ mod tests {
             apply_edit(sources_text, &|l, s| l.set_suites(s, "/", "")),
             sources_text.replace("b  c", "/")
         );
+
         assert_eq!(apply_edit(sources_text, &|l, s| l.disable(s)), sources_text.replace(" deb", "#  deb"));
         assert_eq!(
             apply_edit(sources_text, &|l, s| l.set_option(s, "trusted", None)),
@@ -523,6 +535,7 @@ mod tests {
         sources.set_option(&stanzas[0], "trusted", None);
         sources.disable(&stanzas[1]);
         sources.set_option(&stanzas[1], "signed-by", Some("/k"));
+
         let expected_text = "Types: deb\nuRIs: z\n# end\n\nTypes: deb\nURIs: c\nEnabled: no\nSigned-By: /k";
         assert_eq!(sources.as_str(), expected_text);
         sources.enable(&stanzas[1]);

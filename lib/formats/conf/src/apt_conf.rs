@@ -21,6 +21,7 @@ pub fn parse(text: &str) -> Vec<Setting> {
         let name_parts = scopes.iter().map(String::as_str).chain(Some(name));
         name_parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join("::").to_lowercase()
     };
+
     for (line, token) in tokenize(text) {
         match token {
             Token::Word(word) => statement_words.push(word),
@@ -34,6 +35,7 @@ pub fn parse(text: &str) -> Vec<Setting> {
             }
         }
     }
+
     options
 }
 
@@ -56,6 +58,7 @@ fn tokenize(text: &str) -> Vec<(u32, Token)> {
                 remaining_line = remaining_line[end + 2..].trim_start();
                 continue;
             }
+
             // A `#` line is a comment or a `#clear` or `#include` directive; none of them sets an option.
             if remaining_line.starts_with("//") || remaining_line.starts_with('#') {
                 break;
@@ -65,6 +68,7 @@ fn tokenize(text: &str) -> Vec<(u32, Token)> {
                 remaining_line = after;
                 continue;
             }
+
             let (token, length) = match remaining_line.as_bytes()[0] {
                 b'{' => (Token::OpenBrace, 1),
                 b'}' => (Token::CloseBrace, 1),
@@ -85,6 +89,7 @@ fn tokenize(text: &str) -> Vec<(u32, Token)> {
             remaining_line = remaining_line[length..].trim_start();
         }
     }
+
     tokens
 }
 
@@ -101,6 +106,7 @@ mod tests {
             .into_iter()
             .map(|setting| (setting.line, setting.name, setting.value))
             .collect();
+
         assert_eq!(
             settings,
             [

@@ -15,6 +15,7 @@ pub fn stanzas(text: &str) -> Vec<Range<usize>> {
         }
         start = end;
     }
+
     stanzas
 }
 

@@ -70,6 +70,7 @@ impl Options {
             let name = name.to_lowercase();
             let mut option_value = "";
             rest = after_name;
+
             if VALUE_OPTIONS.contains(&name.as_str()) {
                 let after_quote = rest.strip_prefix("=\"")?;
                 let (end, _) = after_quote
@@ -80,6 +81,7 @@ impl Options {
             } else if !FLAG_OPTIONS.contains(&name.as_str()) {
                 return None;
             }
+
             options.push((name, option_value.to_owned()));
             match rest.strip_prefix(',') {
                 Some(next) => rest = next,

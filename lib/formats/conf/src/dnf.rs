@@ -82,6 +82,7 @@ impl RepoFile {
             if line_text.is_empty() || line_text.starts_with(['#', ';']) {
                 continue;
             }
+
             if let Some(id) = line_text.strip_prefix('[').and_then(|line_text| line_text.split_once(']')) {
                 repos.push(Repo {
                     line,
@@ -91,6 +92,7 @@ impl RepoFile {
                 });
                 continue;
             }
+
             let Some(repo) = repos.last_mut() else { continue };
             if line_text.starts_with([' ', '\t']) {
                 match repo.settings.last_mut() {
@@ -113,6 +115,7 @@ impl RepoFile {
                 });
             }
         }
+
         repos
     }
 

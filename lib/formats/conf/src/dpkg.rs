@@ -29,6 +29,7 @@ pub fn parse_packages(status: &str) -> impl Iterator<Item = Package> {
                 _ => {}
             }
         }
+
         if package.name.is_empty() { None } else { Some(package) }
     })
 }
@@ -44,6 +45,7 @@ mod tests {
                     Package: kubectl\nStatus: hold ok config-files\nVersion: 1.35.0-1.1\n";
         let states: Vec<_> =
             parse_packages(status_text).map(|p| (p.name, p.version, p.is_installed, p.is_held)).collect();
+
         assert_eq!(
             states,
             [

@@ -105,6 +105,7 @@ fn parse_entry(line: &[u8], number: u32, start: usize) -> Option<Entry> {
 fn unescape(field: &[u8]) -> Vec<u8> {
     const ESCAPES: [(&[u8], u8); 5] =
         [(b"\\040", b' '), (b"\\011", b'\t'), (b"\\012", b'\n'), (b"\\\\", b'\\'), (b"\\134", b'\\')];
+
     let mut unescaped_field = Vec::with_capacity(field.len());
     let mut remaining_bytes = field;
     while let Some(first) = remaining_bytes.first() {

@@ -89,6 +89,7 @@ impl Config {
                 None => config.preamble.push(line),
             }
         }
+
         Ok(config)
     }
 
@@ -220,6 +221,7 @@ fn parse_word(text: &str) -> Result<(usize, String), Problem> {
             (_, literal) => unquoted_word.push(literal),
         }
     }
+
     if open_quote.is_some() { Err(Problem::UnclosedQuote) } else { Ok((text.len(), unquoted_word)) }
 }
 

@@ -97,6 +97,7 @@ impl Hosts {
                 },
             }
         }
+
         errors.extend(
             open_block.map(|block| Error { line: block.first_line, problem: Problem::MissingEndMarker }),
         );
@@ -120,10 +121,12 @@ impl Hosts {
             self.bytes.splice(block.range, block_text.into_bytes());
             return Ok(());
         }
+
         if !self.bytes.is_empty() && !self.bytes.ends_with(b"\n") {
             let line_ending = if self.bytes.ends_with(b"\r") { "\n" } else { line_ending };
             self.bytes.extend(line_ending.bytes());
         }
+
         self.bytes.extend(block_text.into_bytes());
         Ok(())
     }
@@ -234,6 +237,7 @@ mod tests {
         assert_eq!(marker_errors("\n# BEGIN bareplane lab\n10.0.0.1 a\n"), [(2, Problem::MissingEndMarker)]);
         assert_eq!(marker_errors("# END bareplane lab\n"), [(1, Problem::UnexpectedEndMarker)]);
         assert_eq!(marker_errors(&format!("{LAB_BLOCK}{LAB_BLOCK}")), [(4, Problem::DuplicateManagedBlock)]);
+
         let nested_blocks =
             "# BEGIN bareplane lab\n# BEGIN bareplane prod\n# END bareplane prod\n# END bareplane lab\n";
         assert_eq!(

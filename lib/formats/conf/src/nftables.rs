@@ -46,6 +46,7 @@ impl Script {
         for text in texts {
             script.add_script(text);
         }
+
         let blocking_tables: Vec<(String, String)> = script
             .chains
             .iter()
@@ -57,6 +58,7 @@ impl Script {
                 .iter()
                 .any(|(family, table)| *family == chain.family && *table == chain.table);
         }
+
         script
     }
 
@@ -92,6 +94,7 @@ impl Script {
                 _ => statement_tokens.push(word),
             }
         }
+
         self.apply_statement(&statement_tokens, blocks.last());
     }
 
@@ -101,6 +104,7 @@ impl Script {
             ["add" | "create", rest @ ..] => rest,
             unprefixed => unprefixed,
         };
+
         match (statement_tokens, parent) {
             (["table", family, name], None) => Block::Table((*family).into(), (*name).into()),
             (["table", name], None) => Block::Table("ip".into(), (*name).into()),
@@ -154,6 +158,7 @@ impl Script {
             }
             _ => return,
         };
+
         let Some(chain) = self.chains.get_mut(chain_index) else { return };
         match keyword {
             Some("type") if has_token("filter") => {
@@ -183,6 +188,7 @@ fn tokenize(text: &str) -> Vec<String> {
             is_escaped = false;
             continue;
         }
+
         is_escaped = character == '\\' && !is_quoted;
         match character {
             '"' => {
@@ -213,6 +219,7 @@ fn tokenize(text: &str) -> Vec<String> {
             _ => word.push(character),
         }
     }
+
     if !word.is_empty() {
         tokens.push(word);
     }

@@ -40,6 +40,7 @@ impl OsRelease {
                 _ => {}
             }
         }
+
         release
     }
 

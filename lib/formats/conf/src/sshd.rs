@@ -71,6 +71,7 @@ fn parse_file(
         let tokens = split_words(line);
         let Some((keyword, arguments)) = tokens.split_first() else { continue };
         let keyword = canonical_keyword(&keyword.to_lowercase());
+
         match keyword.as_str() {
             "match" => {
                 let criteria = arguments.join(" ");
@@ -85,6 +86,7 @@ fn parse_file(
                     if !is_within_limit {
                         break;
                     }
+
                     let pattern = if pattern.starts_with('/') {
                         pattern.clone()
                     } else {
@@ -112,6 +114,7 @@ fn parse_file(
             }),
         }
     }
+
     is_within_limit
 }
 
@@ -127,6 +130,7 @@ pub fn effective<'a>(directives: &'a [Directive], keyword: &str) -> Option<&'a D
         "strictmodes",
         "usepam",
     ];
+
     let keyword = canonical_keyword(keyword);
     let mut candidates = directives.iter().filter(|line| line.is_global() && line.keyword == keyword);
     let from_match_all = candidates
@@ -163,6 +167,7 @@ fn split_words(line: &str) -> Vec<String> {
             remaining_line = remaining_line.trim_prefix('=').trim_start();
         }
     }
+
     tokens
 }
 
@@ -198,6 +203,7 @@ pub fn default_value(keyword: &str, version: (u32, u32)) -> Option<&'static str>
         "tcpkeepalive",
         "x11uselocalhost",
     ];
+
     const DISABLED_BY_DEFAULT: [&str; 14] = [
         "disableforwarding",
         "exposeauthinfo",
@@ -214,6 +220,7 @@ pub fn default_value(keyword: &str, version: (u32, u32)) -> Option<&'static str>
         "usepam",
         "x11forwarding",
     ];
+
     Some(match keyword {
         "permitrootlogin" if version < (7, 0) => "yes",
         "usedns" if version < (6, 8) => "yes",
@@ -242,6 +249,7 @@ pub fn parse_seconds(text: &str) -> Option<u64> {
             number = Some(number.unwrap_or(0_u64).checked_mul(10)?.checked_add(digit.into())?);
             continue;
         }
+
         let unit_seconds = match character.to_ascii_lowercase() {
             's' => 1,
             'm' => 60,
@@ -252,6 +260,7 @@ pub fn parse_seconds(text: &str) -> Option<u64> {
         };
         total_seconds = total_seconds.checked_add(number.take()?.checked_mul(unit_seconds)?)?;
     }
+
     if text.is_empty() { None } else { total_seconds.checked_add(number.unwrap_or(0)) }
 }
 

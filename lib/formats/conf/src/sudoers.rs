@@ -162,6 +162,7 @@ impl Sudoers {
         let exempt_group =
             self.settings(caller).filter_map(|item| item.name.strip_prefix("exempt_group=")).last();
         let is_exempt = caller.groups.iter().any(|(name, _)| Some(name.as_str()) == exempt_group);
+
         if is_exempt || rule.needs_password.or_else(|| self.flag_value("authenticate", caller)) == Some(false)
         {
             Password::None
@@ -272,6 +273,7 @@ mod tests {
             now: "20300101000000",
             should_match_unresolved: false,
         };
+
         let mut include = |include: Include| match include {
             Include::File("/etc/extra") | Include::Directory("/etc/sudoers.d") => {
                 vec![("/etc/extra".to_owned(), "ann ALL=NOPASSWD:ALL\n@include /etc/extra\n".to_owned())]

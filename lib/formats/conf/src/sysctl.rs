@@ -48,6 +48,7 @@ pub fn load_order(files: impl IntoIterator<Item = (usize, String)>) -> Vec<Strin
             *first_directory = (*first_directory).min(directory);
         }
     }
+
     directory_by_file_name
         .into_iter()
         .map(|(name, directory)| format!("{}/{name}", DIRECTORIES[directory]))
@@ -64,6 +65,7 @@ fn parse_assignment(file: &str, line: u32, content: &str) -> Option<Assignment> 
     if content.is_empty() || content.starts_with(['#', ';']) {
         return None;
     }
+
     let (key, value) = match content.split_once('=') {
         Some((key, value)) => (key.trim(), Some(value.trim().to_owned())),
         // Only `-key` is valid without a value.
@@ -121,6 +123,7 @@ pub fn effective_assignment<'a>(
             assignment.value.is_some() && (is_exact(assignment) || is_glob_match(assignment))
         })
     };
+
     match loader {
         // systemd keeps the last line with the explicit key, which also overrides any pattern.
         Loader::Systemd => {
@@ -200,6 +203,7 @@ mod tests {
             (effective_value(Loader::Systemd), effective_value(Loader::Procps)),
             ("1".into(), "2".into())
         );
+
         let eth1_assignment =
             effective_assignment(&assignments, "net/ipv4/conf/eth1/rp_filter", Loader::Systemd).unwrap();
         assert_eq!(eth1_assignment.line, 2);
@@ -218,6 +222,7 @@ mod tests {
                 Some("2".into())
             );
         }
+
         let reassigning_text = format!("{bare_key_line}net.ipv4.conf.eth0.rp_filter=1\n");
         assert_eq!(effective_value(&reassigning_text, Loader::Systemd), Some("1".into()));
     }

@@ -22,11 +22,13 @@ fn glibc_finds_the_same_addresses() {
     if !can_override_hosts_file() {
         return;
     }
+
     let hosts_files = proptest::collection::vec(LINE_REGEX, 0..8).prop_map(|lines| lines.concat());
     let mut runner = TestRunner::new(Config { cases: 60, failure_persistence: None, ..Config::default() });
     let outcome = runner.run(&(hosts_files, any::<bool>()), |(text, omit_final_newline)| {
         let hosts_text =
             if omit_final_newline { text.trim_end_matches(['\r', '\n']).to_owned() } else { text };
+
         // glibc 2.36 ignores a last line that starts with whitespace and has no newline.
         let last_line = hosts_text.rsplit('\n').next().unwrap_or_default();
         prop_assume!(!last_line.starts_with([' ', '\t']));
@@ -42,6 +44,7 @@ fn glibc_finds_the_same_addresses() {
                 .collect();
             prop_assert_eq!(parsed_addresses, glibc_addresses, "{} in {:?}", name, hosts_text);
         }
+
         Ok(())
     });
     if let Err(error) = outcome {

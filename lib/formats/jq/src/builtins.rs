@@ -122,6 +122,7 @@ fn checked_multiply(left: Val, right: Val) -> ValR<Val> {
     if is_repetition_too_long(&left, &right) || is_repetition_too_long(&right, &left) {
         return Err(Error::str("a value longer than 16 MiB"));
     }
+
     left * right
 }
 
@@ -149,6 +150,7 @@ pub(crate) fn check_json_depth(json: &[u8]) -> Result<(), String> {
             _ => {}
         }
     }
+
     Ok(())
 }
 
@@ -168,6 +170,7 @@ pub(crate) fn format_error(error: &jaq_json::Error) -> String {
     if let Some(text) = user_message(error) {
         return text;
     }
+
     let is_complete = write!(buffer, "{error}").is_ok();
     let mut message = String::from_utf8_lossy(&buffer.0).into_owned();
     if !is_complete {

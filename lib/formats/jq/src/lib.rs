@@ -125,6 +125,7 @@ impl Filter {
         Loader::new([])
             .load(&arena, File { code: text, path: () })
             .map_err(|errors| describe_syntax_error(errors, text))?;
+
         let native_names = builtins::native_filters().map(|(name, ..)| name).collect();
         let main_term = load::parse(text, |parser| parser.term()).ok_or("modules are not supported")?;
         let main_definition = Def { name: "__main", args: Vec::new(), body: main_term };
@@ -161,6 +162,7 @@ impl Filter {
             None => return Ok(None),
             Some(result) => result.map_err(|error| builtins::format_error(&error))?,
         };
+
         match outputs.next() {
             None => builtins::to_json(&first_output).map(Some),
             Some(Err(error)) => Err(builtins::format_error(&error)),
@@ -184,6 +186,7 @@ fn describe_syntax_error<P>(errors: load::Errors<&str, P>, text: &str) -> String
         start => format!("at character {}", text[..start].chars().count() + 1),
     };
     let mut errors = errors.into_iter().map(|(_, error)| error);
+
     match errors.next() {
         Some(load::Error::Lex(errors)) => match errors.first() {
             Some((expected, token)) => format!("expected {} {}", expected.as_str(), describe_position(token)),
@@ -307,6 +310,7 @@ mod tests {
         ] {
             assert!(Filter::parse(filter).is_err(), "{filter}");
         }
+
         assert_eq!(Filter::parse("env").unwrap_err(), "no filter env");
     }
 
@@ -396,6 +400,7 @@ mod tests {
                 output_of("length", &format!("[{}0]", r#""\"[[", [{}], "#.repeat(MAX_JSON_DEPTH))),
                 "513"
             );
+
             let too_deep_json = nested_arrays(1_000_000);
             for (filter, json) in [
                 (".", too_deep_json.clone()),

@@ -64,6 +64,7 @@ fn replace(pattern: &Regex, line: &str) -> Option<String> {
         if secret.end() <= end {
             continue;
         }
+
         let mut range = secret.start().max(end)..secret.end();
         let mut mask = MASK;
         let is_numeric = |c: char| c.is_ascii_digit() || "+-.".contains(c);
@@ -73,9 +74,11 @@ fn replace(pattern: &Regex, line: &str) -> Option<String> {
             range.end = line.len() - line[range.end..].trim_start_matches(is_numeric).len();
             mask = "\"***\"";
         }
+
         masked.get_or_insert_default().extend([&line[end..range.start], mask]);
         end = range.end;
     }
+
     masked.map(|masked| masked + &line[end..])
 }
 

@@ -214,9 +214,11 @@ impl<'a> ObjectFields<'a> {
             "m" => Op::Message,
             _ => return None,
         };
+
         let before = self.get("before");
         let after = self.get("after");
         let is_native = self.is_record("row_change");
+
         // An audit table may also have the columns op, before and after, but it has other columns too.
         let has_source = as_object(self.get("source")).is_some();
         let is_debezium = if before == Value::Missing && after == Value::Missing {
@@ -310,14 +312,17 @@ impl PlainRowGuard {
         if self.paths.is_empty() || self.op_finder.find(line).is_none() {
             return Ok(());
         }
+
         let Some((change, row)) = read(line).and_then(|change| Some((change, change.row()?))) else {
             return Ok(());
         };
+
         let message_value = ObjectFields::parse(line).and_then(|message| as_object(message.get("value")));
         let record =
             message_value.filter(|_| change.path.first() == Some(&"value")).map_or(line, str::as_bytes);
         let mut envelope_values = self.selector.empty_slots();
         let mut row_values = self.selector.empty_slots();
+
         // Cannot fail: both objects were parsed above.
         let _ = (
             self.selector.extract(record, &mut envelope_values),
@@ -361,6 +366,7 @@ mod tests {
                 "{line}"
             );
         }
+
         assert_eq!(read(br#"{"source":{},"op":"t"}"#).unwrap().op, Op::Truncate);
     }
 

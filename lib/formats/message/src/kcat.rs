@@ -50,9 +50,11 @@ fn parse_escaped(line: &[u8]) -> Result<Message<'static>, DecodeError> {
             first_error.get_or_insert(error);
         }
     })?;
+
     if let Some(error) = first_error {
         return Err(error);
     }
+
     message.value = payload.ok_or(DecodeError::InvalidField("payload", "missing: not a line of kcat -J"))?;
     Ok(message)
 }

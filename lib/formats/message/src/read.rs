@@ -96,12 +96,14 @@ pub fn read(line: &[u8]) -> Result<Message<'_>, DecodeError> {
             first_error.get_or_insert(error);
         }
     })?;
+
     if !is_message {
         return Err(DecodeError::NotAMessage);
     }
     if let Some(error) = first_error {
         return Err(error);
     }
+
     message.value = message_value
         .ok_or(DecodeError::InvalidField("value", "missing; use null for a message that deletes its key"))?;
     Ok(message)
@@ -129,6 +131,7 @@ fn set_field<'a>(message: &mut Message<'a>, name: &str, value: &Value<'a>) -> Re
         "headers" => message.headers = parse_headers(value)?,
         _ => {}
     }
+
     Ok(())
 }
 
@@ -198,6 +201,7 @@ fn parse_headers<'a>(
         Value::Array(list_json) => list_json,
         _ => return Err(DecodeError::InvalidField("headers", "not a list")),
     };
+
     let shape_error =
         DecodeError::InvalidField("headers", "each header must be a name and a value: [\"name\",\"value\"]");
     let header_pairs: Vec<(serde_json::Value, serde_json::Value)> =
@@ -212,6 +216,7 @@ fn parse_headers<'a>(
         }
         _ => Err(shape_error.clone()),
     };
+
     let decode_header = |(name, value): (serde_json::Value, serde_json::Value)| {
         let name: MessageBytes = decode_bytes(name)?;
         // Kafka clients treat a zero byte as the end of a header name.
@@ -237,6 +242,7 @@ mod tests {
         };
         assert_eq!(decoded_value(r#""value": {"a": 1.50} "#), Ok(Some(r#"{"a": 1.50}"#.into())));
         assert_eq!(decoded_value(r#""value":"a\u0062""#), Ok(Some(r#""a\u0062""#.into())));
+
         assert_eq!(decoded_value(r#""value_text":"a\u0062""#), Ok(Some("ab".into())));
         assert_eq!(decoded_value(r#""value_b64":"AGE=""#), Ok(Some("\0a".into())));
         assert_eq!(decoded_value(r#""value":null"#), Ok(None));
@@ -253,6 +259,7 @@ mod tests {
         );
         assert_eq!(error_text(r#"{"record":"message","value":1,"key":2}"#), "key: a string or null");
         assert_eq!(error_text(r#"{"record":"message","value_b64":"*"}"#), "value_b64: not base64");
+
         assert_eq!(
             error_text(r#"{"record":"message","value":1,"ts":"soon"}"#),
             "ts: a time in RFC 3339 format, or null"

@@ -44,12 +44,14 @@ impl Writer {
             Some(topic) => quote(topic, line),
             None => line.extend_from_slice(b"null"),
         }
+
         line.extend_from_slice(b",\"partition\":");
         write_integer(message.partition.map(i64::from), line);
         line.extend_from_slice(b",\"offset\":");
         write_integer(message.offset, line);
         line.extend_from_slice(b",\"ts\":");
         self.write_timestamp(message.time_ms, line);
+
         match message.key.map(std::str::from_utf8) {
             None => line.extend_from_slice(b",\"key\":null"),
             Some(Ok(key)) => {
@@ -61,6 +63,7 @@ impl Writer {
                 write_base64(message.key.unwrap_or_default(), line);
             }
         }
+
         line.extend_from_slice(b",\"headers\":[");
         let mut is_first = true;
         for (name, value) in headers {
@@ -74,6 +77,7 @@ impl Writer {
             }
             line.push(b']');
         }
+
         line.push(b']');
         match message.value {
             None => line.extend_from_slice(b",\"value\":null}"),
@@ -87,12 +91,14 @@ impl Writer {
         };
         let second = time_ms / 1000;
         let millis = time_ms % 1000;
+
         if self.cached_second != Some(second) {
             self.cached_second = Some(second);
             self.cached_prefix.clear();
             values::time::write_rfc3339(second * 1_000_000, &mut self.cached_prefix);
             self.cached_prefix.pop();
         }
+
         line.push(b'"');
         line.extend_from_slice(self.cached_prefix.as_bytes());
         let digit = |value: i64| b'0' + u8::try_from(value % 10).unwrap_or_default();
@@ -109,6 +115,7 @@ fn write_value(value: &[u8], line: &mut Vec<u8>) {
         line.extend_from_slice(value);
         line.push(b'}');
         line[comma_index] = b'{';
+
         let mut is_single_value = false;
         let scan_result = ndjson::for_each_field(&line[comma_index..], |name, scanned| {
             is_single_value = name.quoted() == "\"value\"" && raw_len(&scanned) == Some(value.len());
@@ -119,6 +126,7 @@ fn write_value(value: &[u8], line: &mut Vec<u8>) {
         }
         line.truncate(comma_index);
     }
+
     if let Ok(text) = std::str::from_utf8(value) {
         line.extend_from_slice(b",\"value_text\":");
         quote(text, line);
@@ -164,6 +172,7 @@ fn write_integer(number: Option<i64>, line: &mut Vec<u8>) {
             break;
         }
     }
+
     if number < 0 {
         start -= 1;
         digits[start] = b'-';

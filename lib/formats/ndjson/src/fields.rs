@@ -137,6 +137,7 @@ pub fn path_segments(path: &str) -> Result<Vec<String>, PathError> {
         let has_empty_segment = segments.iter().any(String::is_empty);
         return if has_empty_segment { Err(PathError::EmptySegment(path.to_owned())) } else { Ok(segments) };
     };
+
     let unescape_segment = |name: &str| {
         let has_invalid_escape = name.split('~').skip(1).any(|after| !after.starts_with(['0', '1']));
         if has_invalid_escape {

@@ -162,6 +162,7 @@ impl<R: Read> LineReader<R> {
     pub fn next_block(&mut self, recycled: LineBlock) -> Option<LineBlock> {
         let buffered_bytes = &self.buffer[self.start..self.end];
         let length = memchr::memrchr(b'\n', buffered_bytes).filter(|_| self.dropped_bytes == 0)? + 1;
+
         // The block takes over the buffer, and the trailing partial line moves to the recycled one.
         let start = self.start;
         let end = self.start + length;
@@ -171,6 +172,7 @@ impl<R: Read> LineReader<R> {
         bytes[..partial_len].copy_from_slice(&self.buffer[end..self.end]);
         std::mem::swap(&mut self.buffer, &mut bytes);
         self.start = 0;
+
         self.end = partial_len;
         self.search_start = partial_len;
         let offset = self.offset;
@@ -193,12 +195,14 @@ impl<R: Read> LineReader<R> {
             self.search_start -= self.start;
             self.start = 0;
         }
+
         // Read little enough at a time for the data to stay in the CPU cache until it is scanned. The buffer
         // grows only for long lines.
         let min_buffer_len = self.end + (256 << 10);
         if self.buffer.len() < min_buffer_len {
             self.buffer.resize(min_buffer_len, 0);
         }
+
         loop {
             match self.input.read(&mut self.buffer[self.end..]) {
                 Ok(bytes_read) => {
@@ -208,6 +212,7 @@ impl<R: Read> LineReader<R> {
                     } else {
                         0
                     };
+
                     self.end += bytes_read;
                     let name_check =
                         self.name_checker.check_lines(&self.buffer[check_start..self.end], bytes_read == 0);
@@ -254,6 +259,7 @@ impl<R: Read> LineReader<R> {
         self.line_count += 1;
         self.start = end + newline_len;
         self.search_start = self.start;
+
         let bytes = if self.dropped_bytes > 0 {
             self.dropped_bytes = 0;
             &self.truncated_line[..]
@@ -307,9 +313,11 @@ mod tests {
                 break;
             }
         }
+
         if let Some(line) = reader.unterminated_line() {
             collect(line);
         }
+
         assert_eq!(reader.offset(), text.len() as u64);
         collected_lines
     }
@@ -341,6 +349,7 @@ mod tests {
         let mut input_bytes = b"one\n\nthree\r\n".to_vec();
         input_bytes.extend_from_slice(&[b'x'; 5000]);
         input_bytes.extend_from_slice(b"\nfive\nsix");
+
         for step in [1, 2, 3, 5, 100, 6000] {
             let mut reader = LineReader::new(ChunkedReader(&input_bytes, step), 2000);
             let mut collected_lines = Vec::new();
@@ -359,6 +368,7 @@ mod tests {
                 } else {
                     recycled_block = LineBlock::default();
                 }
+
                 while let Some(line) = reader.next_line() {
                     collect(line);
                 }
@@ -366,6 +376,7 @@ mod tests {
                     break;
                 }
             }
+
             reader.unterminated_line().map(collect);
             assert_eq!(collected_lines, read_all_lines(&input_bytes, step, 2000), "{step} bytes at a time");
         }

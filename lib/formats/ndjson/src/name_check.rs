@@ -117,6 +117,7 @@ impl FieldNameChecker {
         if self.fields.iter().all(|field| field.is_seen) {
             return Ok(());
         }
+
         if self.has_checked_rows {
             // A string value equal to the name also matches. At worst, that suppresses one final warning.
             let unseen_fields = self.fields.iter_mut().filter(|field| !field.is_seen);
@@ -125,6 +126,7 @@ impl FieldNameChecker {
             }
             return Ok(());
         }
+
         let end = if is_eof { Some(lines.len()) } else { memchr::memrchr(b'\n', lines) };
         let Some(end) = end else { return Ok(()) };
         self.check_first_rows(lines[..end].split(|byte| *byte == b'\n'))
@@ -149,10 +151,12 @@ impl FieldNameChecker {
                     }
                     _ => {}
                 }
+
                 if self.fields[index].is_seen {
                     break;
                 }
             }
+
             let field = &mut self.fields[index];
             if !field.is_seen
                 && !field.path.starts_with('/')
@@ -164,9 +168,11 @@ impl FieldNameChecker {
                     suggestion: format_path(&similar_path, false),
                 });
             }
+
             // Producers may write such a name with escapes, which the substring search would miss.
             field.is_seen |= field.segments.iter().any(|name| !name.is_ascii() || name.contains(['"', '\\']));
         }
+
         Ok(())
     }
 
@@ -216,12 +222,14 @@ impl ExpectedField {
                 key if is_likely_typo(name, key) => similar_name = Some(key.to_owned()),
                 _ => {}
             });
+
             if matched_value == Value::Missing
                 && let Some(row) = changed_row(object)
                 && let found @ (FieldLookup::Present | FieldLookup::Similar(_)) = self.lookup_from(row, depth)
             {
                 return found;
             }
+
             match (scan_result, matched_value) {
                 (Ok(()), Value::Missing) => {
                     let similar_name =
@@ -233,6 +241,7 @@ impl ExpectedField {
                 _ => return FieldLookup::Absent,
             }
         }
+
         FieldLookup::Absent
     }
 }
@@ -287,6 +296,7 @@ pub fn is_likely_typo(left: &str, right: &str) -> bool {
     if left == right {
         return true;
     }
+
     let (shorter_name, longer_name) = if left.len() <= right.len() { (left, right) } else { (right, left) };
     let prefix_len = shorter_name.iter().zip(&longer_name).take_while(|(a, b)| a == b).count();
     let shorter_tail = &shorter_name[prefix_len..];
@@ -294,6 +304,7 @@ pub fn is_likely_typo(left: &str, right: &str) -> bool {
     let differs_at_digit =
         [shorter_tail, longer_tail].iter().any(|rest| rest.first().is_some_and(char::is_ascii_digit));
     let longer_len = prefix_len + longer_tail.len();
+
     match longer_tail.len() - shorter_tail.len() {
         _ if differs_at_digit || longer_len < 4 => false,
         0 => {
@@ -375,6 +386,7 @@ mod tests {
         ] {
             assert!(is_likely_typo(left, right) && is_likely_typo(right, left), "{left} {right}");
         }
+
         for (left, right) in [
             ("fax", "tax"),
             ("address1", "address2"),

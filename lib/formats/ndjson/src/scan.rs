@@ -106,6 +106,7 @@ impl<'a> Scanner<'a> {
         if self.consume_if(b'}') {
             return Ok(());
         }
+
         loop {
             self.scan_field(node, level, slots)?;
             self.skip_whitespace();
@@ -126,6 +127,7 @@ impl<'a> Scanner<'a> {
         if !self.consume_if(b'"') {
             return self.fail_expected(ScanErrorKind::ExpectedKey);
         }
+
         let start = self.pos;
         let has_escapes = self.scan_string()?;
         let name = &self.text[start..self.pos - 1];
@@ -178,6 +180,7 @@ impl<'a> Scanner<'a> {
         if let Some(slot) = node.slot {
             slots[slot] = value;
         }
+
         Ok(())
     }
 
@@ -188,9 +191,11 @@ impl<'a> Scanner<'a> {
             let has_escapes = self.scan_string()?;
             return Ok(Value::Text(RawString { quoted: &self.text[start..self.pos], has_escapes }));
         }
+
         let first_byte = self.peek();
         self.skip_value(level)?;
         let raw_value = &self.text[start..self.pos];
+
         Ok(match first_byte {
             Some(b'{') => Value::Object(raw_value),
             Some(b'[') => Value::Array(raw_value),
@@ -211,11 +216,13 @@ impl<'a> Scanner<'a> {
                 if !self.consume_if(b'"') {
                     return self.fail_expected(ScanErrorKind::ExpectedKey);
                 }
+
                 let has_escapes = self.scan_string()?;
                 let name = RawString { quoted: &self.text[start..self.pos], has_escapes };
                 self.expect_colon()?;
                 visit(name, self.scan_value(1)?);
                 self.skip_whitespace();
+
                 match self.peek() {
                     Some(b',') => self.pos += 1,
                     Some(b'}') => {
@@ -227,6 +234,7 @@ impl<'a> Scanner<'a> {
                 self.skip_whitespace();
             }
         }
+
         self.expect_end()
     }
 
@@ -236,6 +244,7 @@ impl<'a> Scanner<'a> {
         if !self.consume_if(b'[') {
             return self.fail_expected(ScanErrorKind::ExpectedValue);
         }
+
         self.skip_whitespace();
         if !self.consume_if(b']') {
             loop {
@@ -250,6 +259,7 @@ impl<'a> Scanner<'a> {
                 self.skip_whitespace();
             }
         }
+
         self.expect_end()
     }
 
@@ -274,26 +284,31 @@ impl<'a> Scanner<'a> {
                 if level + depth == MAX_DEPTH {
                     return self.fail(ScanErrorKind::TooDeep);
                 }
+
                 self.pos += 1;
                 depth += 1;
                 container_stack = container_stack << 1 | u128::from(first_byte == b'{');
                 self.skip_whitespace();
+
                 if !self.consume_if(if first_byte == b'{' { b'}' } else { b']' }) {
                     if first_byte == b'{' {
                         self.skip_key()?;
                     }
                     continue;
                 }
+
                 container_stack >>= 1;
                 depth -= 1;
             } else {
                 self.skip_scalar(first_byte)?;
             }
+
             // At the end of a value.
             loop {
                 if depth == 0 {
                     return Ok(());
                 }
+
                 self.skip_whitespace();
                 let is_object = container_stack & 1 == 1;
                 if self.consume_if(b',') {
@@ -303,6 +318,7 @@ impl<'a> Scanner<'a> {
                     }
                     break;
                 }
+
                 if !self.consume_if(if is_object { b'}' } else { b']' }) {
                     return self.fail_expected(if is_object {
                         ScanErrorKind::ExpectedCommaInObject
@@ -310,6 +326,7 @@ impl<'a> Scanner<'a> {
                         ScanErrorKind::ExpectedCommaInArray
                     });
                 }
+
                 container_stack >>= 1;
                 depth -= 1;
             }

@@ -144,6 +144,7 @@ impl ShapeCache {
         if self.edges.len() < self.max_edges && self.edges_of(state).count() < MAX_EDGES_PER_STATE {
             return Some(self.origins.get(&state)?.position.clone());
         }
+
         self.miss_count += 1;
         if self.miss_count > MISSES_PER_EDGE * self.max_edges {
             *self = Self::with_max_edges(self.max_edges);
@@ -163,6 +164,7 @@ impl ShapeCache {
         if self.edges_of(state).any(|index| is_same(&self.edges[index])) {
             return None;
         }
+
         // The last two edges tell producers apart, and so predict the next one.
         let origin = Origin { position, bytes: edge.literal.bytes().into() };
         let identity = (origin.clone(), self.origins.get(&state)?.bytes.clone());
@@ -171,6 +173,7 @@ impl ShapeCache {
             target = self.states.get(&identity).copied().unwrap_or_else(|| self.add_state(origin));
             self.states.insert(identity, target);
         }
+
         let last = self.edges_of(state).last()?;
         let edge = Edge { target, ..edge };
         if self.edges[last].kind == ValueKind::Unknown {

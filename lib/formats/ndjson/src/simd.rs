@@ -44,6 +44,7 @@ fn find_marked(bytes: &[u8], mut pos: usize, mark: impl Fn(&Chunk) -> u32) -> us
         }
         pos += CHUNK_BYTES;
     }
+
     let rest = &bytes[pos..];
     let mask = match bytes.last_chunk() {
         Some(chunk) => mark(chunk) >> (CHUNK_BYTES - rest.len()),
@@ -269,12 +270,14 @@ mod tests {
         let expected = |chunk: &Chunk, is_marked: fn(u8) -> bool| {
             chunk.iter().enumerate().map(|(index, byte)| u32::from(is_marked(*byte)) << index).sum::<u32>()
         };
+
         for filler in [0, b'"', b'5', b'x', 0xff] {
             for (byte, index) in (0..=255).flat_map(|byte| (0..CHUNK_BYTES).map(move |index| (byte, index))) {
                 let mut chunk = [filler; CHUNK_BYTES];
                 chunk[index] = byte;
                 let special = expected(&chunk, |byte| byte < 0x20 || byte == b'"' || byte == b'\\');
                 assert_eq!([special_mask(&chunk), portable::special_mask(&chunk)], [special; 2], "{chunk:?}");
+
                 let fives = expected(&chunk, |byte| byte == b'5');
                 let other = &[b'5'; CHUNK_BYTES];
                 assert_eq!(
@@ -282,6 +285,7 @@ mod tests {
                     [fives; 2],
                     "{chunk:?}"
                 );
+
                 let non_digits = expected(&chunk, |byte| !byte.is_ascii_digit());
                 assert_eq!(
                     [non_digit_mask(&chunk), portable::non_digit_mask(&chunk)],
@@ -327,6 +331,7 @@ mod tests {
                 );
             }
         }
+
         check(Baseline);
         #[cfg(target_arch = "x86_64")]
         Avx2::detect().into_iter().for_each(check);

@@ -13,6 +13,7 @@ fn check_against_serde_json(line: &[u8]) -> Result<(), TestCaseError> {
     let expected = serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line);
     let line_text = String::from_utf8_lossy(line);
     prop_assert_eq!(actual.is_ok(), expected.is_ok(), "{} {:?} {:?}", line_text, actual, expected);
+
     let Ok(object) = expected else { return Ok(()) };
     let object = serde_json::Value::Object(object);
     for (path, slot) in SELECTED_PATHS.iter().zip(slots) {
@@ -27,6 +28,7 @@ fn check_against_serde_json(line: &[u8]) -> Result<(), TestCaseError> {
         };
         prop_assert_eq!(actual.as_ref(), expected, "{} in {}", path, line_text);
     }
+
     Ok(())
 }
 
@@ -98,6 +100,7 @@ fn valid_value() -> impl Strategy<Value = String> {
         any::<String>().prop_map(|text| serde_json::to_string(&text).expect("text is JSON")),
         Just("\"\\ud83d\\ude00 \\u0041\"".to_owned()),
     ];
+
     let pad_with_whitespace = |text: String| format!(" {text}\t");
     leaf.prop_recursive(5, 40, 6, move |inner| {
         prop_oneof![
@@ -135,14 +138,17 @@ fn check_cached_against_uncached(text: &str, omitted_path: &str) -> Result<(), T
     for path in SELECTED_PATHS.into_iter().filter(|path| *path != omitted_path) {
         selector.select(path).expect("a path");
     }
+
     let mut stream_cache = ShapeCache::default();
     let mut uncached_slots = selector.empty_slots();
     let mut stream_slots = selector.empty_slots();
+
     // This one gets full, and uses the portable instructions.
     let mut line_cache = ShapeCache::with_max_edges(24);
     let mut line_slots = selector.empty_slots();
     #[cfg(target_arch = "x86_64")]
     line_cache.avx2.take();
+
     let mut remaining_text = text;
     for line in text.split('\n') {
         let (length, result) =
@@ -155,9 +161,11 @@ fn check_cached_against_uncached(text: &str, omitted_path: &str) -> Result<(), T
             line,
             text
         );
+
         if result.is_ok() {
             prop_assert_eq!(&stream_slots, &uncached_slots, "{} in {}", line, text);
         }
+
         // Repeat with only this line as the input.
         let line_result = selector.extract_first_line(line, &mut line_cache, &mut line_slots);
         prop_assert_eq!(&line_result, &(length, result), "{} in {}", line, text);
@@ -166,6 +174,7 @@ fn check_cached_against_uncached(text: &str, omitted_path: &str) -> Result<(), T
         }
         remaining_text = remaining_text.get(length + 1..).unwrap_or_default();
     }
+
     Ok(())
 }
 
@@ -182,6 +191,7 @@ fn similar_lines() -> impl Strategy<Value = String> {
         r#"{"v":10,"meta":{"a":"é","a":{"b":*,"c":1}},"v":1}"#,
         "*",
     ]);
+
     let values = prop::collection::vec((maybe_invalid_value(), any::<prop::sample::Index>(), 0..12), 12..40);
     (shape, values).prop_map(|(shape, values)| {
         let mut ndjson_text = String::new();
@@ -193,6 +203,7 @@ fn similar_lines() -> impl Strategy<Value = String> {
                 }
                 line.push_str(literal);
             }
+
             let (replacement, position, mutation) = &values[0];
             let position = position.index(line.len().max(1));
             if line.is_char_boundary(position) && line.is_char_boundary(position + 1) {
@@ -204,9 +215,11 @@ fn similar_lines() -> impl Strategy<Value = String> {
                     _ => {}
                 }
             }
+
             ndjson_text.push_str(&line);
             ndjson_text.push('\n');
         }
+
         ndjson_text.pop();
         ndjson_text
     })
@@ -240,6 +253,7 @@ fn maybe_invalid_value() -> impl Strategy<Value = String> {
         " 1 ",
         "1\r",
     ]);
+
     let edge_case = move || edge_case.clone().prop_map(str::to_owned);
     prop_oneof![
         edge_case(),

@@ -63,6 +63,7 @@ impl Archive {
             Error::Truncated(_) => Error::Truncated(path.display().to_string()),
             other => other,
         };
+
         while let Some(member) = tar.next_entry().map_err(add_path)? {
             let mut name = Vec::new();
             normalize_path(&tar.path, &mut name, &limits)?;
@@ -84,10 +85,12 @@ impl Archive {
                 }
                 _ => {}
             }
+
             if archive.files.len() + archive.links.len() > MAX_FILES {
                 return Err(too_large("an archive of images", format!("{MAX_FILES} files")));
             }
         }
+
         Ok(archive)
     }
 
@@ -106,6 +109,7 @@ impl Archive {
                 None => break,
             }
         }
+
         let name = String::from_utf8_lossy(name);
         Err(Error::Unreadable(format!("{}: no {name} in it", self.path.display())))
     }
@@ -157,6 +161,7 @@ impl Archive {
             }
             copied_offset = end;
         }
+
         for (name, content) in changes {
             if let Some(content) = content {
                 new_archive.write_all(&ustar_header(name, content.len() as u64)?)?;
@@ -164,6 +169,7 @@ impl Archive {
                 new_archive.write_all(&[0; BLOCK_BYTES][..content.len().wrapping_neg() % BLOCK_BYTES])?;
             }
         }
+
         new_archive.write_all(&[0; 2 * BLOCK_BYTES])?;
         Ok(new_archive.commit()?)
     }

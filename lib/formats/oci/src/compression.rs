@@ -22,6 +22,7 @@ impl Compression {
         let unsupported_error = |name| {
             Err(Error::Unsupported(format!("compressed with {name}; only gzip and zstd are supported")))
         };
+
         match magic {
             [0x1f, 0x8b, ..] => Ok(Self::Gzip),
             // A zstd frame, or a skippable frame before it.

@@ -83,6 +83,7 @@ impl FromStr for Digest {
             "sha512" => Algorithm::Sha512,
             _ => return Err(Error::Unsupported(format!("`{text}`: only sha256 and sha512 are supported"))),
         };
+
         let is_lower_hex = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         if hex.len() == algorithm.hex_length() && hex.bytes().all(is_lower_hex) {
             Ok(Self(text.to_owned()))
@@ -184,12 +185,14 @@ impl<R: Read> Read for VerifyingReader<R> {
         if buffer.is_empty() {
             return Ok(0);
         }
+
         let bytes_read = self.inner.read(buffer)?;
         let Some(hasher) = &mut self.hasher else { return Ok(bytes_read) };
         let Some(remaining_bytes) = self.remaining_bytes.checked_sub(bytes_read as u64) else {
             let limit = "its descriptor says".to_owned();
             return Err(Error::TooLarge { subject: self.expected_digest.to_string(), limit }.into());
         };
+
         self.remaining_bytes = remaining_bytes;
         if bytes_read > 0 {
             hasher.update(&buffer[..bytes_read]);
@@ -198,6 +201,7 @@ impl<R: Read> Read for VerifyingReader<R> {
         if self.remaining_bytes > 0 {
             return Err(Error::Truncated(self.expected_digest.to_string()).into());
         }
+
         let actual_digest = self.hasher.take().map(Hasher::finalize);
         match actual_digest {
             Some(actual_digest) if actual_digest != self.expected_digest => {

@@ -42,6 +42,7 @@ pub(crate) fn open_source(archive: Archive, name: Option<&str>) -> Result<ImageS
     let bytes = archive.read_document("manifest.json")?;
     let saved_images: Vec<SavedImage> = serde_json::from_slice(&bytes).map_err(invalid_manifest_error)?;
     reject_case_variants(&parse_json(&bytes)?, &["Config", "RepoTags", "Layers"])?;
+
     let candidates = saved_images
         .into_iter()
         .map(|image| NamedImage { names: image.repo_tags.clone().unwrap_or_default(), image });
@@ -54,11 +55,13 @@ pub(crate) fn open_source(archive: Archive, name: Option<&str>) -> Result<ImageS
         let reason = format!("{} layers, but {} in its config", saved_image.layers.len(), diff_ids.len());
         return Err(Error::Unreadable(reason));
     }
+
     let mut layers = HashMap::new();
     let mut blobs = Vec::new();
     for (diff_id, name) in diff_ids.into_iter().zip(saved_image.layers) {
         let (compression, stream) = Compression::peek(archive.open_file(&name, 0)?)?;
         let mut size = archive.size(&name)?;
+
         // Compressed layers are rare here. Their uncompressed size is not recorded, so measure it.
         if compression != Compression::Uncompressed {
             let max_bytes = Limits::default().max_uncompressed_bytes(size);
@@ -69,9 +72,11 @@ pub(crate) fn open_source(archive: Archive, name: Option<&str>) -> Result<ImageS
                 return Err(too_large(&name, format!("{max_bytes} bytes, unpacked")));
             }
         }
+
         blobs.push(Descriptor::new(media_type::LAYER, diff_id.clone(), size));
         layers.insert(diff_id, (name, compression));
     }
+
     let manifest = Manifest {
         schema_version: 2,
         media_type: Some(media_type::MANIFEST.to_owned()),
@@ -81,6 +86,7 @@ pub(crate) fn open_source(archive: Archive, name: Option<&str>) -> Result<ImageS
         subject: None,
         annotations: std::collections::BTreeMap::new(),
     };
+
     let bytes = to_json(&manifest)?;
     let root = Descriptor::from_content(media_type::MANIFEST, &bytes);
     let documents = HashMap::from([(root.digest.clone(), bytes), (manifest.config.digest, config_bytes)]);
@@ -98,11 +104,13 @@ impl BlobStore for DockerArchive {
             let start = usize::try_from(offset).unwrap_or(usize::MAX).min(document.len());
             return Ok(Box::new(io::Cursor::new(document[start..].to_vec())));
         }
+
         let missing_blob_error = || Error::Unreadable(format!("{}: not in the archive", blob.digest));
         let (name, compression) = self.layers.get(&blob.digest).ok_or_else(missing_blob_error)?;
         if *compression == Compression::Uncompressed {
             return self.archive.open_file(name, offset);
         }
+
         let mut stream = compression.decoder(BufReader::new(self.archive.open_file(name, 0)?))?;
         io::copy(&mut stream.by_ref().take(offset), &mut io::sink())?;
         Ok(stream)

@@ -59,6 +59,7 @@ impl Image {
             let kind = manifest.artifact_type.as_ref().unwrap_or(&manifest.config.media_type);
             return Err(Error::Unsupported(format!("{}: not an image, but {kind}", descriptor.digest)));
         }
+
         let config = Config::parse(&source.read_document(&manifest.config)?)?;
         if let Some(requested_platform) =
             platform.filter(|requested_platform| !config.platform.satisfies(requested_platform))
@@ -68,12 +69,14 @@ impl Image {
                 config.platform
             )));
         }
+
         let blobs = &manifest.layers;
         let diff_ids = &config.rootfs.diff_ids;
         if blobs.len() != diff_ids.len() {
             let reason = format!("{} layers, but {} in its config", blobs.len(), diff_ids.len());
             return Err(Error::Unreadable(format!("{}: {reason}", descriptor.digest)));
         }
+
         let build_layer =
             |((index, (blob, diff_id)), step): ((usize, (&Descriptor, &Digest)), Option<&str>)| Layer {
                 index,
@@ -82,9 +85,11 @@ impl Image {
                 created_by: step.map(str::to_owned),
                 origin: LayerOrigin::Store(source.store.clone()),
             };
+
         let layers =
             blobs.iter().zip(diff_ids).enumerate().zip(config.layer_commands()).map(build_layer).collect();
         let digest = if source.is_synthesized { None } else { Some(descriptor.digest.clone()) };
+
         Ok(Self {
             digest,
             manifest: Some(manifest),
@@ -113,6 +118,7 @@ impl Image {
             size_bytes: blob.size,
             media_type: blob.media_type.clone(),
         };
+
         Some(delivery_records::Image {
             target: target.to_owned(),
             digest: self.digest.as_ref().map(Digest::to_string),
@@ -145,10 +151,12 @@ fn select_platform(manifests: Vec<Descriptor>, platform: Option<&Platform>) -> R
         .filter(|image| image.is_index() || image.is_manifest())
         .filter(|image| image.platform.as_ref().is_none_or(|platform| platform.os != "unknown"))
         .collect();
+
     // If the descriptor has no platform, the caller checks the one in the config.
     if images.len() == 1 && (platform.is_none() || images[0].platform.is_none()) {
         return Ok(images.remove(0));
     }
+
     let host_platform = Platform::host();
     let requested_platform = platform.unwrap_or(&host_platform);
     let is_match = |image: &Descriptor| {
@@ -157,9 +165,11 @@ fn select_platform(manifests: Vec<Descriptor>, platform: Option<&Platform>) -> R
     if let Some(index) = images.iter().position(is_match) {
         return Ok(images.swap_remove(index));
     }
+
     let mut available_platforms: Vec<_> =
         images.iter().filter_map(|image| image.platform.as_ref()).map(Platform::to_string).collect();
     available_platforms.dedup();
+
     let available_platforms = if available_platforms.is_empty() {
         "none that says what it is for".to_owned()
     } else {
@@ -236,6 +246,7 @@ pub fn par_map_layers<T: Send>(
             results.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push((layer, result));
         }
     };
+
     let worker_count = thread::available_parallelism().map_or(1, usize::from).min(layers.len());
     thread::scope(|scope| {
         for _ in 1..worker_count {
@@ -243,6 +254,7 @@ pub fn par_map_layers<T: Send>(
         }
         worker();
     });
+
     let mut results = results.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
     results.sort_by_key(|(layer, _)| *layer);
     results.into_iter().map(|(_, result)| result).collect()

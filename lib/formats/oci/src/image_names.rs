@@ -41,9 +41,11 @@ pub(crate) fn select_image<T>(mut images: Vec<NamedImage<T>>, name: Option<&str>
             None => find_by_name(name),
         },
     };
+
     if let Some(index) = selected_position {
         return Ok(images.swap_remove(index));
     }
+
     let names: Vec<_> = images
         .iter()
         .enumerate()
@@ -90,11 +92,13 @@ pub(crate) fn open_source(
             None => images.push(NamedImage { names, image }),
         }
     }
+
     if name.is_none() {
         // Signatures and attestations are named after the digest of their image.
         let is_attachment = |name: &String| name.starts_with("sha256-") && name.get(71..72) == Some(".");
         images.retain(|image| !image.names.iter().any(is_attachment));
     }
+
     let NamedImage { names, image: root } = select_image(images, name)?;
     Ok(ImageSource { store, root, names, is_synthesized: false })
 }

@@ -28,10 +28,12 @@ pub(crate) fn walk_blob(
         compression == Compression::Uncompressed && blob.digest.algorithm() == diff_id.algorithm();
     let (chunk_sender, chunks) = sync_channel(MAX_QUEUED_CHUNKS);
     let (recycle_sender, recycled_buffers) = channel();
+
     thread::scope(|scope| {
         scope.spawn(move || {
             decompress_blob(blob_stream, compression, shares_digest, blob, &chunk_sender, &recycled_buffers);
         });
+
         let mut stream = LayerStream {
             chunks,
             recycle_sender,
@@ -41,6 +43,7 @@ pub(crate) fn walk_blob(
             max_bytes: limits.max_uncompressed_bytes(blob.size),
             hasher: Hasher::new(diff_id.algorithm()),
         };
+
         let walk_result = walk_tar(&mut TarReader::new(&mut stream), limits, visit);
         // Drain the stream after a tar error too: a digest mismatch explains a corrupt blob better.
         let is_malformed = matches!(walk_result, Err(Error::Unreadable(_) | Error::Truncated(_)));
@@ -82,10 +85,12 @@ fn decompress_blob(
             .map_err(|error| chunk_sender.send(Err(error)));
         return;
     }
+
     let mut blob_stream = BufReader::with_capacity(CHUNK_BYTES, VerifyingReader::new(blob_stream, blob));
     let send_result = compression
         .decoder(&mut blob_stream)
         .and_then(|stream| send_chunks(stream, chunk_sender, recycled_buffers));
+
     // Read any trailing bytes to verify the digest. A mismatch takes precedence over other errors.
     let has_receiver = !matches!(send_result, Ok(false));
     let drain_result =
@@ -113,6 +118,7 @@ fn send_chunks(
                 Err(error) => return Err(error),
             }
         }
+
         chunk.truncate(length);
         if length == 0 {
             return Ok(true);
@@ -140,6 +146,7 @@ impl LayerStream {
         if let Some(blob) = blob.filter(|blob| self.total_bytes < blob.size) {
             return Err(Error::Truncated(blob.digest.to_string()));
         }
+
         let actual_digest = self.hasher.finalize();
         match std::iter::once(diff_id)
             .chain(blob.map(|blob| &blob.digest))
@@ -164,6 +171,7 @@ impl BufRead for LayerStream {
             }
             self.hasher.update(&self.chunk);
         }
+
         Ok(&self.chunk[self.pos..])
     }
 

@@ -51,6 +51,7 @@ impl Layout {
         if layout.index_file().is_file() {
             return Ok(layout);
         }
+
         fs::create_dir_all(directory).map_err(Error::io(directory))?;
         for entry in fs::read_dir(directory).map_err(Error::io(directory))? {
             let name = entry.map_err(Error::io(directory))?.file_name();
@@ -62,6 +63,7 @@ impl Layout {
                 )));
             }
         }
+
         fs::create_dir_all(directory.join("blobs/sha256")).map_err(Error::io(directory))?;
         let _lock = layout.lock()?;
         if !layout.index_file().is_file() {
@@ -111,6 +113,7 @@ impl Layout {
         let partial_path = sibling_path("part");
         let lock_path = sibling_path("lock");
         let _lock = Lock::acquire(&lock_path)?;
+
         if !self.has_blob(blob)? {
             loop {
                 let is_resumed = fs::metadata(&partial_path).is_ok_and(|metadata| metadata.len() > 0);
@@ -125,9 +128,11 @@ impl Layout {
                     Ok(()) => break,
                 }
             }
+
             fs::rename(&partial_path, &blob_path).map_err(Error::io(&blob_path))?;
             files::sync_directory(&blob_path)?;
         }
+
         // Removing the lock file is safe: a process that already opened it will find the complete blob.
         Ok(files::remove(&lock_path)?)
     }
@@ -186,6 +191,7 @@ fn complete_partial_blob(
         .write(true)
         .open(partial_path)
         .map_err(io_error(partial_path))?;
+
     let mut hasher = Hasher::new(blob.digest.algorithm());
     let mut length = io::copy(&mut BufReader::with_capacity(1 << 18, &file), &mut hasher)
         .map_err(io_error(partial_path))?;
@@ -194,6 +200,7 @@ fn complete_partial_blob(
         hasher = Hasher::new(blob.digest.algorithm());
         file.set_len(0).map_err(io_error(partial_path))?;
     }
+
     file.seek(SeekFrom::Start(length)).map_err(io_error(partial_path))?;
     if length < blob.size {
         let mut remaining_content = open_at(length)?.take(blob.size - length + 1);
@@ -209,6 +216,7 @@ fn complete_partial_blob(
             length += bytes_read as u64;
         }
     }
+
     file.sync_all().map_err(io_error(partial_path))?;
     match length.cmp(&blob.size) {
         std::cmp::Ordering::Less => return Err(Error::Truncated(blob.digest.to_string())),
@@ -220,6 +228,7 @@ fn complete_partial_blob(
         }
         std::cmp::Ordering::Equal => {}
     }
+
     let actual_digest = hasher.finalize();
     if actual_digest == blob.digest {
         Ok(())
@@ -341,9 +350,11 @@ mod tests {
         layout.publish(&image("a"), Some("1")).unwrap();
         layout.publish(&image("a"), Some("2")).unwrap();
         layout.publish(&image("b"), Some("1")).unwrap();
+
         let modified_at = fs::metadata(layout.index_file()).unwrap().modified().unwrap();
         layout.publish(&image("b"), Some("1")).unwrap();
         assert_eq!(fs::metadata(layout.index_file()).unwrap().modified().unwrap(), modified_at);
+
         let entries: Vec<_> = layout
             .index()
             .unwrap()
@@ -371,6 +382,7 @@ mod tests {
         let blob = Descriptor::from_content("text/plain", b"hello");
         let reader = |bytes: &'static [u8]| -> Result<Box<dyn Read + Send>> { Ok(Box::new(bytes)) };
         assert_eq!(layout.put_resumable(&blob, |_| reader(b"hel")).unwrap_err().code(), "truncated");
+
         let mut requested_offset = 0;
         layout
             .put_resumable(&blob, |offset| {
@@ -379,12 +391,14 @@ mod tests {
             })
             .unwrap();
         assert_eq!((requested_offset, read_blob(&layout, &blob).as_slice()), (3, &b"hello"[..]));
+
         layout.put_resumable(&blob, |_| unreachable!("it is set")).unwrap();
         assert_eq!(fs::read_dir(layout.directory.join("blobs/sha256")).unwrap().count(), 1);
 
         let blob = Descriptor::from_content("text/plain", b"world");
         assert_eq!(layout.put_resumable(&blob, |_| reader(b"WORLD")).unwrap_err().code(), "digest_mismatch");
         layout.put_resumable(&blob, |_| reader(b"WO")).unwrap_err();
+
         let mut requested_offsets = Vec::new();
         layout
             .put_resumable(&blob, |offset| {

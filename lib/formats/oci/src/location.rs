@@ -62,6 +62,7 @@ impl ImageLocation {
             Error::Unreadable(reason) => Error::Unreadable(format!("{self}: {reason}")),
             other => other,
         };
+
         match self {
             Self::Layout { directory, name } => {
                 let layout = Layout::open(directory)?;
@@ -182,6 +183,7 @@ impl FromStr for ImageLocation {
         if location.path().is_some_and(|path| path.as_os_str().is_empty()) {
             return Err(Error::Unreadable(format!("`{text}` has no file name")));
         }
+
         Ok(location)
     }
 }
@@ -206,6 +208,7 @@ impl fmt::Display for ImageLocation {
             write!(f, "{transport}:{}", path.display())?;
             name.as_ref().map_or(Ok(()), |name| write!(f, ":{name}"))
         };
+
         match self {
             Self::Layout { directory, name } => write_location("oci", directory, name),
             Self::Archive { file, name } => write_location("oci-archive", file, name),

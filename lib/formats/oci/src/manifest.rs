@@ -298,6 +298,7 @@ fn parse_document<T: DeserializeOwned>(
     if bytes.len() as u64 > MAX_DOCUMENT_BYTES {
         return Err(Error::TooLarge { subject: kind.to_owned(), limit: "4 MiB".to_owned() });
     }
+
     let invalid_document_error = |error: serde_json::Error| Error::Unreadable(format!("not {kind}: {error}"));
     // A map accepts duplicate fields, as Go does.
     let document_fields: Map<String, Value> =
@@ -305,6 +306,7 @@ fn parse_document<T: DeserializeOwned>(
     if forbidden_fields.iter().any(|name| document_fields.get(*name).is_some_and(|field| !field.is_null())) {
         return Err(Error::Unreadable(format!("not {kind}: it also has fields of another document")));
     }
+
     reject_case_variants(&Value::Object(document_fields), known_fields)?;
     serde_json::from_slice(bytes).map_err(invalid_document_error)
 }
@@ -322,6 +324,7 @@ pub(crate) fn reject_case_variants(document: &Value, known_fields: &[&str]) -> R
             if known_fields.contains(&name.as_str()) {
                 return reject_case_variants(value, known_fields);
             }
+
             // Go's case folding also maps the long s to `s` and the Kelvin sign to `k`.
             let folded_name = name.replace('\u{17f}', "s").replace('\u{212a}', "k");
             if known_fields.iter().any(|field| field.eq_ignore_ascii_case(&folded_name)) {

@@ -64,6 +64,7 @@ impl OutlineBuilder {
         if outline.entries.len() as u64 == self.max_entries {
             return Err(too_large("a layer", format!("{} entries", self.max_entries)));
         }
+
         outline.entries.push(match entry.kind {
             EntryKind::File { .. } | EntryKind::Special => hash | FILE_TYPE | HIDES_LOWER,
             EntryKind::Directory => hash | DIRECTORY_TYPE,
@@ -71,6 +72,7 @@ impl OutlineBuilder {
             EntryKind::Whiteout => hash | HIDES_LOWER,
             EntryKind::Opaque => hash | DIRECTORY_TYPE | HIDES_LOWER,
         });
+
         if let EntryKind::Symlink { target } | EntryKind::HardLink { target } = entry.kind {
             let is_hard = matches!(entry.kind, EntryKind::HardLink { .. });
             let start = u32::try_from(outline.link_targets.len()).unwrap_or(u32::MAX);
@@ -81,6 +83,7 @@ impl OutlineBuilder {
                 return Err(too_large("the links of a layer", "64 MiB".to_owned()));
             }
         }
+
         Ok(())
     }
 
@@ -97,6 +100,7 @@ impl OutlineBuilder {
             }
             is_same_path
         });
+
         outline.links.sort_by_key(|link| link.hash);
         outline.links.dedup_by(|later, earlier| {
             let is_same_path = later.hash == earlier.hash;
@@ -139,12 +143,14 @@ impl LayerOutline {
         for count in [self.entries.len(), self.links.len(), self.link_targets.len()] {
             bytes.extend_from_slice(&(count as u64).to_le_bytes());
         }
+
         bytes.extend(self.entries.iter().flat_map(|entry| entry.to_le_bytes()));
         for link in &self.links {
             bytes.extend_from_slice(&(link.hash | u64::from(link.is_hard)).to_le_bytes());
             bytes.extend_from_slice(&link.target_offset.to_le_bytes());
             bytes.extend_from_slice(&link.target_len.to_le_bytes());
         }
+
         bytes.extend_from_slice(&self.link_targets);
         bytes
     }
@@ -174,6 +180,7 @@ impl LayerOutline {
                 is_hard: hash & 1 == 1,
             }
         });
+
         let outline = Self {
             entries: le_words(entries).collect(),
             links: links.collect(),

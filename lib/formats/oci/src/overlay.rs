@@ -68,6 +68,7 @@ impl<'a> Overlay<'a> {
                 return None;
             }
         }
+
         None
     }
 
@@ -80,10 +81,12 @@ impl<'a> Overlay<'a> {
                 resolved_path.truncate(resolved_path.iter().rposition(|&byte| byte == b'/').unwrap_or(0));
                 continue;
             }
+
             let parent_len = resolved_path.len();
             if parent_len > 0 {
                 resolved_path.push(b'/');
             }
+
             resolved_path.extend_from_slice(&component);
             let Some((layer, LINK_TYPE)) = self.topmost_entry(layer_count, &resolved_path) else { continue };
             let (target, is_hard) = self.layers[layer].link(path_hash(&resolved_path))?;
@@ -98,9 +101,11 @@ impl<'a> Overlay<'a> {
                     None
                 };
             }
+
             resolved_path.truncate(if target.starts_with(b"/") { 0 } else { parent_len });
             pending_components.extend(reversed_components(target));
         }
+
         // A layer built from bare paths may store a file under a symlinked directory, such as `lib/x` over
         // `lib -> usr/lib`. Try the unresolved path too.
         let file_at = |path: &[u8]| match self.topmost_entry(layer_count, path)? {
@@ -157,6 +162,7 @@ mod tests {
                 })
                 .unwrap();
         }
+
         builder.finish()
     }
 
@@ -183,6 +189,7 @@ mod tests {
             ("g", FILE_ENTRY),
             ("h/i", FILE_ENTRY),
         ]);
+
         let top_layer = outline(&[
             ("a/b", EntryKind::Whiteout),
             ("d", EntryKind::Directory),
@@ -237,12 +244,14 @@ mod tests {
             ("up", symlink("../../../../usr/lib/os-release")),
             ("loop", symlink("loop")),
         ]);
+
         let top_layer =
             outline(&[("usr/lib/os-release", FILE_ENTRY), ("lib/x", FILE_ENTRY), ("abs", symlink("/lib"))]);
         let overlay = Overlay::new([&base_layer, &top_layer]);
         for path in ["etc/os-release", "lib/os-release", "abs/os-release", "up", "/etc/../lib/./os-release"] {
             assert_eq!(locate(&overlay, path), Some((1, "usr/lib/os-release".into())), "{path}");
         }
+
         assert_eq!(locate(&overlay, "lib/x"), Some((1, "lib/x".into())));
         assert_eq!(
             (locate(&overlay, "loop"), locate(&overlay, "loop/x"), locate(&overlay, "lib")),
@@ -273,6 +282,7 @@ mod tests {
         ]);
         let bytes = original_outline.to_bytes();
         assert_eq!(LayerOutline::from_bytes(&bytes).unwrap(), original_outline);
+
         for length in 0..bytes.len() {
             assert!(LayerOutline::from_bytes(&bytes[..length]).is_err());
         }

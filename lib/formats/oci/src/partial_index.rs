@@ -20,11 +20,13 @@ impl ImageSource {
         if !self.root.is_index() || self.store.is_known_missing(&self.root) {
             return Ok((self, Vec::new()));
         }
+
         let bytes = self.read_document(&self.root)?;
         let (present_manifests, missing_manifests): (Vec<_>, Vec<_>) = Index::parse(&bytes)?
             .manifests
             .into_iter()
             .partition(|manifest| !self.store.is_known_missing(manifest));
+
         // BuildKit lists attestations next to the image, with the platform `unknown`.
         let is_image =
             |image: &&Descriptor| image.platform.as_ref().is_none_or(|platform| platform.os != "unknown");
@@ -32,6 +34,7 @@ impl ImageSource {
         if missing_manifests.is_empty() || images.is_empty() {
             return Ok((self, Vec::new()));
         }
+
         let dropped_platforms = missing_manifests.iter().filter(is_image);
         let dropped_platforms = dropped_platforms
             .map(|image| image.platform.as_ref().map_or(image.digest.to_string(), ToString::to_string));
@@ -39,10 +42,12 @@ impl ImageSource {
         if let [only_image] = images[..] {
             return Ok((Self { root: only_image.clone(), ..self }, dropped_platforms));
         }
+
         let mut index = parse_json(&bytes)?;
         let is_present =
             |entry: &Value| present_manifests.iter().any(|image| entry["digest"] == image.digest.as_str());
         manifests_mut(&mut index)?.retain(is_present);
+
         let bytes = to_json(&index)?;
         let root = Descriptor {
             annotations: self.root.annotations.clone(),
@@ -99,6 +104,7 @@ mod tests {
             }
             descriptor
         };
+
         let entries: Vec<_> = listed
             .iter()
             .map(|name| {

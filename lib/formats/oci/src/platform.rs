@@ -71,6 +71,7 @@ impl FromStr for Platform {
                 "`{text}` is not a platform, such as linux/amd64 or linux/arm/v7"
             )));
         }
+
         Ok(Self {
             architecture: architecture.to_owned(),
             os: os.to_owned(),

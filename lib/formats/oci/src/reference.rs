@@ -56,6 +56,7 @@ impl FromStr for Reference {
         if tag.is_some_and(|tag| !is_tag(tag)) {
             return Err(invalid_reference_error("a tag has up to 128 letters, digits and any of _.- inside"));
         }
+
         let (registry, path) = match name.split_once('/') {
             Some((first, rest)) if is_registry(first) => (first, rest),
             _ => ("docker.io", name),
@@ -64,6 +65,7 @@ impl FromStr for Reference {
         if !is_host(registry) {
             return Err(invalid_reference_error("the registry is not a host"));
         }
+
         let is_official_image = registry == "docker.io" && !path.contains('/');
         let repository = if is_official_image { format!("library/{path}") } else { path.to_owned() };
         if repository.len() > 255 || !repository.split('/').all(is_component) {
@@ -71,6 +73,7 @@ impl FromStr for Reference {
                 "a repository has lower-case letters and digits, and any of ._- between them",
             ));
         }
+
         let tag = match (tag, &digest) {
             (None, None) => Some("latest".to_owned()),
             (tag, _) => tag.map(str::to_owned),

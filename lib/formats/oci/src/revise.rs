@@ -95,6 +95,7 @@ fn repoint_names(index: &mut Value, root_revision: &Revision, name: Option<&str>
         has_old_image |= entry["digest"] == root_revision.old_digest.as_str();
         root_revision.apply(entry);
     }
+
     if has_old_image { Ok(()) } else { Err(image_changed_error(root_revision)) }
 }
 
@@ -131,6 +132,7 @@ fn plan_archive_changes(
                 .iter()
                 .map(|revision| (revision.new_descriptor.digest.blob_path(), Some(revision.bytes.clone()))),
         );
+
         let index = to_json(&index)?;
         let reachable_digests = reachable_documents(archive, revisions, &Index::parse(&index)?.manifests);
         let unreferenced_revisions =
@@ -138,6 +140,7 @@ fn plan_archive_changes(
         changes.extend(unreferenced_revisions.map(|revision| (revision.old_digest.blob_path(), None)));
         changes.insert("index.json".to_owned(), Some(index));
     }
+
     if archive.contains("manifest.json") {
         let mut docker_manifest = parse_json(&archive.read_document("manifest.json")?)?;
         if let Some(images) = docker_manifest.as_array_mut() {
@@ -145,6 +148,7 @@ fn plan_archive_changes(
         }
         changes.insert("manifest.json".to_owned(), Some(to_json(&docker_manifest)?));
     }
+
     // If `manifest.json` is the only change, none of its images is the one that was read.
     if changes.len() > 1 { Ok(changes) } else { Err(image_changed_error(root_revision)) }
 }
@@ -170,6 +174,7 @@ fn update_saved_configs(
         let Some(revision) = revisions.iter().find(|revision| revision.old_digest == config_digest) else {
             continue;
         };
+
         let (selected_tags, other_tags): (Vec<_>, Vec<_>) =
             repo_tags(image).into_iter().partition(|tag| is_selected(slice::from_ref(tag)));
         if !other_tags.is_empty() {
@@ -182,16 +187,19 @@ fn update_saved_configs(
             split_off_images.push(unchanged_image);
             image["RepoTags"] = selected_tags.into();
         }
+
         let new_digest = &revision.new_descriptor.digest;
         let new_config_path =
             if is_layout { new_digest.blob_path() } else { format!("{}.json", new_digest.hex()) };
         image["Config"] = new_config_path.as_str().into();
+
         // In a layout the old config was already removed, unless another name refers to it.
         if !is_layout {
             changes.entry(config).or_insert(None);
         }
         changes.insert(new_config_path, Some(revision.bytes.clone()));
     }
+
     images.append(&mut split_off_images);
     let is_used = |file: &str| images.iter().any(|image| image["Config"] == file);
     changes.retain(|file, content| content.is_some() || !is_used(file));
@@ -207,6 +215,7 @@ fn reachable_documents(archive: &Archive, revisions: &[Revision], roots: &[Descr
         {
             continue;
         }
+
         let replacement = revisions.iter().find(|revision| revision.new_descriptor.digest == document.digest);
         let bytes = match replacement {
             Some(revision) => revision.bytes.clone(),
@@ -216,5 +225,6 @@ fn reachable_documents(archive: &Archive, revisions: &[Revision], roots: &[Descr
         pending_documents.extend(Index::parse(&bytes).map_or_default(|index| index.manifests));
         pending_documents.extend(Manifest::parse(&bytes).map(|manifest| manifest.config));
     }
+
     reachable_digests
 }

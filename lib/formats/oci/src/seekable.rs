@@ -53,11 +53,13 @@ impl SeekableFile {
             let reason = "an archive must be a regular file: save it first";
             return Err(Error::Unsupported(format!("{}: {reason}", path.display())));
         }
+
         let mut magic = [0; 8];
         let length = file.read_at(&mut magic, 0).map_err(Error::io(path))?;
         let compression = Compression::detect(&magic[..length])?;
         let file = Arc::new(file);
         let idle_decoders = Mutex::default();
+
         Ok(Self(Arc::new(SharedFile {
             file,
             path: path.to_owned(),
@@ -118,6 +120,7 @@ impl SeekableFile {
         if let Some((index, _)) = closest_decoder {
             return Ok(idle_decoders.remove(index));
         }
+
         let range = FileRange { file: self.0.file.clone(), pos: 0, end: self.0.length };
         let reader = self.0.compression.decoder(BufReader::with_capacity(1 << 18, range))?;
         Ok(Decoder { reader, pos: 0, max_bytes: Limits::default().max_uncompressed_bytes(self.0.length) })
@@ -232,6 +235,7 @@ impl TarInput for SequentialReader {
             self.pos += buffered_bytes + seek_bytes;
             return Ok(buffered_bytes + seek_bytes);
         }
+
         let mut remaining_bytes = count;
         while remaining_bytes > 0 {
             let step = self.fill_buf()?.len().min(usize::try_from(remaining_bytes).unwrap_or(usize::MAX));

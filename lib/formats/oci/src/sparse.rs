@@ -33,9 +33,11 @@ impl SparseMap {
                 segment_end.ok_or_else(|| malformed_tar("has a sparse file with invalid pieces"))?;
             total_bytes += length;
         }
+
         if total_bytes > stored_bytes {
             return Err(malformed_tar("has a sparse file with pieces longer than itself"));
         }
+
         segments.reverse();
         Ok(Self { segments, size })
     }
@@ -106,6 +108,7 @@ impl PaxSparseRecords {
             }
             _ => {}
         }
+
         Ok(())
     }
 
@@ -123,12 +126,15 @@ impl PaxSparseRecords {
                     .and_then(parse_decimal)
                     .ok_or_else(|| malformed_tar("has an invalid map"))
             };
+
             for _ in 0..read_number()? {
                 push_segment(&mut segments, (read_number()?, read_number()?))?;
             }
+
             let padding = length.wrapping_neg() % BLOCK_BYTES;
             io::copy(&mut content.by_ref().take(padding as u64), &mut io::sink())?;
         }
+
         // The stored size is not checked here: content that is too short fails when it is read.
         SparseMap::new(segments, self.size.unwrap_or(0), u64::MAX)
     }

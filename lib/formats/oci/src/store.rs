@@ -86,12 +86,14 @@ impl ImageSource {
         if document.size > MAX_DOCUMENT_BYTES {
             return Err(Error::TooLarge { subject: document.digest.to_string(), limit: "4 MiB".to_owned() });
         }
+
         let is_manifest = document.is_index() || document.is_manifest();
         let stream = if is_manifest {
             self.store.open_manifest(document)?
         } else {
             self.store.open_blob(document, 0)?
         };
+
         let mut bytes = Vec::new();
         io::copy(&mut VerifyingReader::new(stream, document), &mut bytes)?;
         Ok(bytes)

@@ -33,6 +33,7 @@ pub(crate) trait TarInput: BufRead {
             self.consume(step);
             remaining_bytes -= step as u64;
         }
+
         Ok(count - remaining_bytes)
     }
 }
@@ -108,6 +109,7 @@ impl<I: TarInput> TarReader<I> {
                     Ok(None)
                 };
             };
+
             let size = parse_numeric(&header[SIZE])?;
             match header[TYPE_FLAG] {
                 b'L' => extensions.long_path = non_empty(until_nul(self.read_extension(size)?)),
@@ -128,6 +130,7 @@ impl<I: TarInput> TarReader<I> {
                 }
                 _ => return self.parse_entry(&header, extensions).map(Some),
             }
+
             extensions.is_present = true;
         }
     }
@@ -145,6 +148,7 @@ impl<I: TarInput> TarReader<I> {
     fn parse_entry(&mut self, header: &[u8; BLOCK_BYTES], mut extensions: Extensions) -> Result<TarEntry> {
         let mut type_flag = header[TYPE_FLAG];
         let stored_size = extensions.size.map_or_else(|| parse_numeric(&header[SIZE]), Ok)?;
+
         // Links, devices and directories have no content, regardless of their size field.
         self.start_content(if matches!(type_flag, b'1'..=b'6') { 0 } else { stored_size });
         let is_pax_sparse = type_flag != b'S' && extensions.sparse.is_sparse();
@@ -159,11 +163,13 @@ impl<I: TarInput> TarReader<I> {
             size = map.size;
             sparse_map = Some(map);
         }
+
         self.path.clear();
         match name.or(extensions.long_path).or(extensions.path) {
             Some(path) => self.path.extend_from_slice(&path),
             None => archive::tar_header::append_path(header, &mut self.path),
         }
+
         self.link.clear();
         let link = extensions.long_link.or(extensions.link);
         self.link.extend_from_slice(link.as_deref().unwrap_or(until_nul(&header[157..257])));
@@ -171,6 +177,7 @@ impl<I: TarInput> TarReader<I> {
             // In old tar formats, a trailing slash marks a directory.
             type_flag = if type_flag == 0 && self.path.ends_with(b"/") { b'5' } else { b'0' };
         }
+
         let mode = u32::try_from(parse_numeric(&header[MODE])? & 0o7777).unwrap_or(0);
         // An invalid user or group ID becomes `u32::MAX`.
         let parse_id = |pax_value: Option<u64>, field: &[u8]| {
@@ -206,6 +213,7 @@ impl<I: TarInput> TarReader<I> {
                 _ => Ok(None),
             };
         }
+
         if !archive::tar_header::is_intact(&header) {
             return Err(malformed_tar("has an invalid header"));
         }
@@ -224,6 +232,7 @@ impl<I: TarInput> TarReader<I> {
         } else {
             self.input.read_exact(&mut block).map_err(map_eof_to_truncated)?;
         }
+
         Ok(Some(block))
     }
 
@@ -268,6 +277,7 @@ impl<I: TarInput> Read for EntryBody<'_, I> {
         if max_len == 0 {
             return Ok(0);
         }
+
         let bytes_read = self.0.input.read(&mut buffer[..max_len])?;
         self.0.unread_content_bytes -= bytes_read as u64;
         if bytes_read == 0 {
@@ -304,6 +314,7 @@ impl Extensions {
             let (key, value, rest) =
                 split_pax_record(records).ok_or_else(|| malformed_tar("has a broken extension"))?;
             records = rest;
+
             match key {
                 b"path" => self.path = non_empty(value),
                 b"linkpath" => self.link = non_empty(value),
@@ -322,6 +333,7 @@ impl Extensions {
                 }
             }
         }
+
         Ok(())
     }
 }

@@ -33,6 +33,7 @@ pub(crate) fn walk_tree(
             Err(error) if error.kind() == ErrorKind::NotFound && host_path != root => continue,
             metadata => metadata.map_err(Error::io(&host_path)),
         };
+
         let relative_path = host_path.strip_prefix(root).unwrap_or(&host_path);
         let mut skip_if_denied = |error: Error| {
             if is_denied(&error) && host_path != root { on_denied(relative_path, error) } else { Err(error) }
@@ -44,6 +45,7 @@ pub(crate) fn walk_tree(
                 continue;
             }
         };
+
         let path = relative_path.as_os_str().as_bytes();
         if path.len() > limits.max_path_bytes
             || path.split(|&byte| byte == b'/').count() > limits.max_path_depth
@@ -53,6 +55,7 @@ pub(crate) fn walk_tree(
                 format!("{} bytes or {} names", limits.max_path_bytes, limits.max_path_depth),
             ));
         }
+
         let target;
         let kind = if metadata.is_dir() {
             match list_directory(&host_path, pending_paths.len() as u64, limits) {
@@ -68,6 +71,7 @@ pub(crate) fn walk_tree(
         } else {
             EntryKind::Special
         };
+
         let entry = Entry {
             path,
             kind,
@@ -79,6 +83,7 @@ pub(crate) fn walk_tree(
         let mut file = LazyFile { path: &host_path, file: (!metadata.is_file()).then(empty_reader) };
         visit(&entry, &mut EntryContent { inner: &mut file }).or_else(skip_if_denied)?;
     }
+
     Ok(builder.finish())
 }
 
@@ -93,6 +98,7 @@ fn list_directory(directory: &Path, pending_count: u64, limits: &Limits) -> Resu
     if is_pseudo_filesystem {
         return Ok(Vec::new());
     }
+
     let mut paths = Vec::new();
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(paths),
@@ -104,6 +110,7 @@ fn list_directory(directory: &Path, pending_count: u64, limits: &Limits) -> Resu
             return Err(too_large("a tree", format!("{} entries", limits.max_entries)));
         }
     }
+
     paths.sort_unstable_by(|a, b| b.cmp(a));
     Ok(paths)
 }

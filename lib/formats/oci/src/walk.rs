@@ -40,6 +40,7 @@ pub(crate) fn walk_tar<I: TarInput>(
             // Runtimes do not extract other entry types.
             _ => continue,
         };
+
         let entry = Entry {
             path: &path,
             kind,
@@ -48,6 +49,7 @@ pub(crate) fn walk_tar<I: TarInput>(
             capabilities: &member.capabilities,
         };
         builder.add(&entry)?;
+
         let mut stored_content = tar.body();
         match member.sparse_map.take() {
             Some(sparse_map) => {
@@ -64,6 +66,7 @@ pub(crate) fn walk_tar<I: TarInput>(
             None => visit(&entry, &mut EntryContent { inner: &mut stored_content })?,
         }
     }
+
     Ok(builder.finish())
 }
 
@@ -73,6 +76,7 @@ pub(crate) fn normalize_path(raw_path: &[u8], path: &mut Vec<u8>, limits: &Limit
     if raw_path.len() > limits.max_path_bytes {
         return Err(too_large("a path", format!("{} bytes", limits.max_path_bytes)));
     }
+
     let mut depth = 0;
     for component in raw_path.split(|&byte| byte == b'/') {
         match component {
@@ -90,6 +94,7 @@ pub(crate) fn normalize_path(raw_path: &[u8], path: &mut Vec<u8>, limits: &Limit
             }
         }
     }
+
     if depth > limits.max_path_depth {
         return Err(too_large("a path", format!("{} directories", limits.max_path_depth)));
     }
@@ -104,10 +109,12 @@ fn parse_whiteout<'a>(path: &mut Vec<u8>) -> Option<EntryKind<'a>> {
         path.truncate(start.saturating_sub(1));
         return Some(EntryKind::Opaque);
     }
+
     // Other `.wh..wh.` names are AUFS metadata, which Go's extractors ignore.
     if name.is_empty() || name.starts_with(WHITEOUT_PREFIX) {
         return Some(EntryKind::Special);
     }
+
     path.drain(start..start + WHITEOUT_PREFIX.len());
     Some(EntryKind::Whiteout)
 }

@@ -42,6 +42,7 @@ impl ArchiveWriter {
         for directory in ["blobs/", "blobs/sha256/"] {
             state.append_entry(directory, 0, &mut io::empty())?;
         }
+
         state.append_entry("oci-layout", OCI_LAYOUT_JSON.len() as u64, &mut &*OCI_LAYOUT_JSON)?;
         Ok(Self(Mutex::new(state)))
     }

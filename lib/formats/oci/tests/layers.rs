@@ -35,6 +35,7 @@ fn write_image(sink: &dyn ImageSink, name: &str, layers: &[(&[u8], &[u8])]) -> D
         sink.put(&blob, &mut &*bytes).unwrap();
         blob
     };
+
     let diff_ids: Vec<_> = layers.iter().map(|(_, plain)| Digest::sha256(plain)).collect();
     let config =
         json!({"architecture": "amd64", "os": "linux", "rootfs": {"type": "layers", "diff_ids": diff_ids}});
@@ -64,6 +65,7 @@ fn describe_entries(image: &Image) -> Result<BTreeMap<String, String>> {
             Ok(())
         })?;
     }
+
     Ok(descriptions)
 }
 
@@ -80,10 +82,12 @@ fn all_tar_formats_yield_the_same_entries() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");
     create_sample_tree(&root);
+
     let deep_path = format!("{}/{}", "d".repeat(90), "f".repeat(120));
     fs::create_dir_all(root.join(&deep_path)).unwrap();
     fs::write(root.join(&deep_path).join("name\nwith a line"), "deep").unwrap();
     symlink("x".repeat(150), root.join("long")).unwrap();
+
     for format in ["gnu", "oldgnu", "posix"] {
         let layout = Layout::create(&dir.path().join(format)).unwrap();
         let plain_tar = archive_with_gnu_tar(&root, &[&format!("--format={format}")]);
@@ -104,10 +108,12 @@ fn reads_sparse_files_in_all_formats() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");
     fs::create_dir(&root).unwrap();
+
     let mut expected = vec![0_u8; 3 << 20];
     for segment in 0..8 {
         expected[segment * 300_000 + 5000..][..9000].fill(b'a' + u8::try_from(segment).unwrap());
     }
+
     let file = fs::File::create(root.join("holes")).unwrap();
     file.set_len(expected.len() as u64).unwrap();
     for (index, page) in
@@ -115,6 +121,7 @@ fn reads_sparse_files_in_all_formats() {
     {
         std::os::unix::fs::FileExt::write_all_at(&file, page, index as u64 * 4096).unwrap();
     }
+
     fs::write(root.join("last"), "after").unwrap();
     let formats: [&[&str]; 4] = [
         &["-S", "--format=gnu"],
@@ -127,6 +134,7 @@ fn reads_sparse_files_in_all_formats() {
         assert!(plain_tar.len() < 1 << 20, "tar did not store the file as sparse");
         let layout_dir = dir.path().join(index.to_string());
         write_image(&Layout::create(&layout_dir).unwrap(), "1", &[(&plain_tar, &plain_tar)]);
+
         let mut sparse_content = Vec::new();
         let mut last_content = String::new();
         let image = ImageLocation::Path(layout_dir).open_image(None).unwrap();
@@ -152,6 +160,7 @@ fn an_image_is_the_same_in_a_layout_an_archive_and_a_tree() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");
     create_sample_tree(&root);
+
     let plain_tar = archive_with_gnu_tar(&root, &[]);
     let layers: [(&[u8], &[u8]); 3] = [
         (&gzip(&plain_tar), &plain_tar),
@@ -159,6 +168,7 @@ fn an_image_is_the_same_in_a_layout_an_archive_and_a_tree() {
         (&zstd::encode_all(&*plain_tar, 1).unwrap(), &plain_tar),
     ];
     write_image(&Layout::create(&dir.path().join("layout")).unwrap(), "1", &layers);
+
     let writer = ArchiveWriter::create(&dir.path().join("a.tar")).unwrap();
     let root_digest = write_image(&writer, "1", &layers).digest;
     writer.finish().unwrap();
@@ -172,11 +182,13 @@ fn an_image_is_the_same_in_a_layout_an_archive_and_a_tree() {
             .unwrap();
         (image.digest.clone(), describe_entries(&image).unwrap())
     };
+
     let layout = read_image("layout");
     assert_eq!(layout.0, Some(root_digest));
     assert_eq!(read_image("a.tar"), layout);
     assert_eq!(read_image("a.tar.gz"), layout);
     assert_eq!(read_image("a.tar:1"), layout);
+
     let (tree_digest, mut files) = read_image("root");
     // In a tree, both names of a hard-linked file are regular files.
     files.insert("etc/same".to_owned(), "= etc/motd".to_owned());
@@ -189,24 +201,29 @@ fn reads_a_docker_archive_with_and_without_compression() {
     let dir = tempfile::tempdir().unwrap();
     let root = dir.path().join("root");
     create_sample_tree(&root);
+
     let layer = archive_with_gnu_tar(&root, &[]);
     let save_dir = dir.path().join("save");
     for (layer_dir, bytes) in [("a", &layer), ("b", &gzip(&layer))] {
         fs::create_dir_all(save_dir.join(layer_dir)).unwrap();
         fs::write(save_dir.join(layer_dir).join("layer.tar"), bytes).unwrap();
     }
+
     fs::create_dir(save_dir.join("c")).unwrap();
     symlink("../a/layer.tar", save_dir.join("c/layer.tar")).unwrap();
     let diff_id = Digest::sha256(&layer);
     let config =
         json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": [diff_id, diff_id, diff_id]}});
     fs::write(save_dir.join("config.json"), config.to_string()).unwrap();
+
     let layers = ["a/layer.tar", "b/layer.tar", "c/layer.tar"];
     let manifest = json!([{"Config": "config.json", "RepoTags": ["app:1"], "Layers": layers}]);
     fs::write(save_dir.join("manifest.json"), manifest.to_string()).unwrap();
+
     let archive = archive_with_gnu_tar(&save_dir, &[]);
     fs::write(dir.path().join("app.tar"), &archive).unwrap();
     fs::write(dir.path().join("app.tgz"), gzip(&archive)).unwrap();
+
     for file in ["app.tar", "app.tgz"] {
         let location: ImageLocation =
             format!("docker-archive:{}/{file}:app:1", dir.path().display()).parse().unwrap();
@@ -236,6 +253,7 @@ fn rejects_a_layer_that_does_not_match_its_digests() {
     };
     assert_eq!(walk_result(&gzip(&plain_tar), &plain_tar), Ok(5));
     assert_eq!(walk_result(&gzip(&plain_tar), b"other"), Err("digest_mismatch"));
+
     assert_eq!(walk_result(&plain_tar, b"other"), Err("digest_mismatch"));
     // These blobs match their digests, but their content is truncated.
     let gzipped_tar = gzip(&plain_tar);
@@ -254,6 +272,7 @@ fn reports_a_blob_corrupted_on_disk_as_mismatched_or_truncated() {
     let dir = tempfile::tempdir().unwrap();
     create_sample_tree(&dir.path().join("root"));
     let plain_tar = archive_with_gnu_tar(&dir.path().join("root"), &[]);
+
     for stored in [gzip(&plain_tar), plain_tar.clone()] {
         let layout_dir = dir.path().join("layout");
         write_image(&Layout::create(&layout_dir).unwrap(), "1", &[(&stored, &plain_tar)]);
@@ -263,6 +282,7 @@ fn reports_a_blob_corrupted_on_disk_as_mismatched_or_truncated() {
             let image = ImageLocation::Path(layout_dir.clone()).open_image(None).unwrap();
             image.layers[0].walk(&Limits::default(), |_, _| Ok(())).unwrap_err().code()
         };
+
         let mut corrupted_blob = stored.clone();
         corrupted_blob[stored.len() / 2] ^= 1;
         assert_eq!(error_code(&corrupted_blob), "digest_mismatch");
@@ -278,6 +298,7 @@ fn limits_stop_decompression_bombs() {
     for name in 0..50 {
         fs::write(dir.path().join(name.to_string()), "").unwrap();
     }
+
     let plain_tar = archive_with_gnu_tar(dir.path(), &[]);
     let gzipped_tar = gzip(&plain_tar);
     let error_code = |limits: &Limits| walk_layer(&gzipped_tar, &plain_tar, limits).unwrap_err().code();
@@ -285,6 +306,7 @@ fn limits_stop_decompression_bombs() {
     assert_eq!(walk_layer(&gzipped_tar, &plain_tar, &limits).unwrap(), 52);
     assert_eq!(error_code(&Limits { max_bytes: 1 << 20, ..limits }), "too_large");
     assert_eq!(error_code(&Limits { max_entries: 40, ..limits }), "too_large");
+
     // A name over a megabyte, which the reader would have to hold in memory.
     let long_name_tar =
         [raw_header("././@LongLink", 2 << 20, b'L').as_slice(), &vec![b'a'; 2 << 20]].concat();
@@ -341,6 +363,7 @@ fn ignores_name_overrides_that_go_ignores() {
     let mut nul_in_size = raw_header("real", 512, b'0').to_vec();
     nul_in_size[124] = 0;
     set_checksum(&mut nul_in_size);
+
     for (index, layer) in [
         [empty_long_name, real_header.clone()].concat(),
         [decoy_header.clone(), pax_header(&[("comment", "a later one")]), real_header.clone()].concat(),
@@ -401,17 +424,20 @@ fn walks_layers_in_parallel_and_merges_them() {
         }
         archive_with_gnu_tar(&root, &[])
     };
+
     let layers =
         [layer(0, &["a", "b/c", "d/e"]), layer(1, &["a", "b/.wh.c"]), layer(2, &["d/.wh..wh..opq", "d/f"])];
     let stored_layers: Vec<_> = layers.iter().map(|plain| (plain.as_slice(), plain.as_slice())).collect();
     let layout_dir = dir.path().join("layout");
     write_image(&Layout::create(&layout_dir).unwrap(), "1", &stored_layers);
+
     let image = ImageLocation::Path(layout_dir).open_image(None).unwrap();
     let outlines =
         oci::par_map_layers(&image.layers, |layer| layer.walk(&Limits::default(), |_, _| Ok(()))).unwrap();
     let overlay = Overlay::new(&outlines);
     let layer_of = |path: &str| overlay.find(path.as_bytes()).map(|location| location.layer);
     assert_eq!(["a", "b/c", "d/e", "d/f"].map(layer_of), [Some(1), None, None, Some(2)]);
+
     let failed_walk = oci::par_map_layers(&image.layers, |layer| match layer.index {
         0 => Ok(()),
         _ => Err(Error::Unsupported("no".into())),
@@ -428,6 +454,7 @@ fn selects_a_platform_or_lists_the_available_ones() {
         layout.put(&blob, &mut &*bytes).unwrap();
         blob
     };
+
     let mut manifests = Vec::new();
     for (os, architecture) in [("linux", "riscv64"), ("linux", "s390x"), ("unknown", "unknown")] {
         let config = json!({"os": os, "architecture": architecture, "rootfs": {"diff_ids": []}});
@@ -437,17 +464,20 @@ fn selects_a_platform_or_lists_the_available_ones() {
         manifest.platform = Some(format!("{os}/{architecture}").parse().unwrap());
         manifests.push(manifest);
     }
+
     let without_platform = Descriptor { platform: None, ..manifests[1].clone() };
     for (name, manifests) in [("1", manifests), ("2", vec![without_platform])] {
         let index = oci::to_json(&oci::Index::new(manifests)).unwrap();
         layout.publish(&put(media_type::INDEX, &index), Some(name)).unwrap();
     }
+
     let location =
         |name: &str| ImageLocation::Layout { directory: dir.path().into(), name: Some(name.to_owned()) };
     let without_platform = location("2");
     let location = location("1");
     let s390x = location.open_image(Some(&"linux/s390x".parse().unwrap())).unwrap();
     assert_eq!(s390x.config.unwrap().platform.to_string(), "linux/s390x");
+
     let error = location.open_image(None).unwrap_err().to_string();
     assert!(error.ends_with("only for linux/riscv64, linux/s390x"), "{error}");
     assert!(without_platform.open_image(Some(&"linux/s390x".parse().unwrap())).is_ok());
@@ -487,12 +517,14 @@ fn image_with_layer(layer: &Descriptor, diff_id: &Digest, blobs: &[(&Descriptor,
     for (blob, bytes) in blobs {
         put(blob, bytes);
     }
+
     let document = |media_type: &str, document: serde_json::Value| {
         let document_json = document.to_string();
         let blob = Descriptor::from_content(media_type, document_json.as_bytes());
         put(&blob, document_json.as_bytes());
         blob
     };
+
     let config = json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": [diff_id]}});
     let config = document(media_type::CONFIG, config);
     let manifest = json!({"schemaVersion": 2, "config": config, "layers": [layer]});
@@ -556,6 +588,7 @@ fn corrupted_archives_never_panic_or_yield_unbounded_data() {
     create_sample_tree(&root);
     fs::File::create(root.join("holes")).unwrap().set_len(1 << 20).unwrap();
     fs::write(root.join("x".repeat(150)), "long").unwrap();
+
     let archives = [
         archive_with_gnu_tar(&root, &["-S", "--format=gnu"]),
         archive_with_gnu_tar(&root, &["-S", "--format=posix"]),
@@ -565,17 +598,20 @@ fn corrupted_archives_never_panic_or_yield_unbounded_data() {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         usize::try_from(seed >> 33).unwrap() % bound
     };
+
     for round in 0..400 {
         let mut bytes = archives[round % 2].clone();
         for _ in 0..=random(3) {
             let index = random(bytes.len());
             bytes[index] = b"\x0019 =\n/\xff"[random(8)];
         }
+
         // Fix the checksums, or the reader would reject the headers before parsing them.
         let blocks = bytes.as_chunks_mut::<512>().0.iter_mut();
         for header in blocks.filter(|header| &header[257..262] == b"ustar") {
             set_checksum(header);
         }
+
         bytes.truncate(bytes.len() - random(2) * random(bytes.len()));
         let store = MemoryStore::default();
         let root = write_image(&store, "1", &[(&bytes, &bytes)]);
@@ -607,9 +643,11 @@ fn revise_changes_only_the_selected_tag_in_a_docker_archive() {
     let dir = tempfile::tempdir().unwrap();
     let save_dir = dir.path().join("save");
     fs::create_dir(&save_dir).unwrap();
+
     let mut config = json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": []}});
     let old_config = Descriptor::from_content(media_type::CONFIG, config.to_string().as_bytes());
     fs::write(save_dir.join("config.json"), config.to_string()).unwrap();
+
     let docker_manifest = json!([{"Config": "config.json", "RepoTags": ["app:1", "app:2"], "Layers": []}]);
     fs::write(save_dir.join("manifest.json"), docker_manifest.to_string()).unwrap();
     let file = dir.path().join("a.tar");
@@ -625,6 +663,7 @@ fn revise_changes_only_the_selected_tag_in_a_docker_archive() {
         let image = location(name).open_image(None).unwrap();
         assert_eq!(image.config.unwrap().config.labels.get("a").map(String::as_str), label, "{name}");
     }
+
     assert_eq!(location("app:1").revise(&revisions).unwrap_err().code(), "changed");
     location("app:2").revise(&revisions).unwrap();
     let names = Command::new("tar").arg("-tf").arg(&file).output().unwrap().stdout;
@@ -643,6 +682,7 @@ fn concurrent_revisions_of_an_archive_all_succeed() {
             format!("oci-archive:{}:{name}", file.display()).parse().unwrap()
         })
         .collect();
+
     writer.finish().unwrap();
     std::thread::scope(|scope| {
         for location in &locations {
@@ -654,6 +694,7 @@ fn concurrent_revisions_of_an_archive_all_succeed() {
             });
         }
     });
+
     for location in &locations {
         let manifest = location.open_image(None).unwrap().manifest.unwrap();
         assert!(manifest.annotations.contains_key("a"), "{location} was not revised");
@@ -669,11 +710,13 @@ fn revise_keeps_documents_that_another_name_refers_to() {
     let layout = Layout::create(&layout_dir).unwrap();
     let root = write_image(&layout, "1", &[(&plain_tar, &plain_tar)]);
     layout.publish(&root, Some("2")).unwrap();
+
     let source = ImageLocation::Layout { directory: layout_dir.clone(), name: Some("1".to_owned()) }
         .open_source()
         .unwrap();
     let manifest = source.read_document(&root).unwrap();
     let config = oci::Manifest::parse(&manifest).unwrap().config;
+
     // Docker writes its own `manifest.json` next to the index.
     let docker_manifest = json!([{"Config": format!("blobs/sha256/{}", config.digest.hex()), "Layers": []}]);
     fs::write(layout_dir.join("manifest.json"), docker_manifest.to_string()).unwrap();
@@ -685,6 +728,7 @@ fn revise_keeps_documents_that_another_name_refers_to() {
     let new_config = oci::Revision::new(&config, &labelled_config).unwrap();
     let mut manifest = oci::parse_json(&manifest).unwrap();
     new_config.apply(&mut manifest["config"]);
+
     let new_manifest = oci::Revision::new(&root, &manifest).unwrap();
     let location =
         |name: &str| -> ImageLocation { format!("oci-archive:{}:{name}", file.display()).parse().unwrap() };
@@ -705,6 +749,7 @@ fn revise_replaces_one_document_and_keeps_everything_else() {
     let old_manifest = write_image(&writer, "1", &[(&plain_tar, &plain_tar)]);
     write_image(&writer, "2", &[(&gzip(&plain_tar), &plain_tar)]);
     writer.finish().unwrap();
+
     write_image(&Layout::create(&dir.path().join("l")).unwrap(), "1", &[(&plain_tar, &plain_tar)]);
 
     for location in [format!("oci-archive:{}:1", file.display()), format!("oci:{}/l:1", dir.path().display())]
@@ -719,11 +764,13 @@ fn revise_replaces_one_document_and_keeps_everything_else() {
         assert_eq!(image.digest, Some(revision.new_descriptor.digest));
         assert_eq!(describe_entries(&image).unwrap()["etc/motd"], "640 6 hello\n");
     }
+
     let names = Command::new("tar").arg("-tf").arg(&file).output().unwrap().stdout;
     assert!(
         !String::from_utf8(names).unwrap().contains(old_manifest.digest.hex()),
         "the unreferenced manifest is removed"
     );
+
     let other_location: ImageLocation = format!("{}:2", file.display()).parse().unwrap();
     assert_eq!(
         describe_entries(&other_location.open_image(None).unwrap()).unwrap()["etc/motd"],

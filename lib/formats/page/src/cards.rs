@@ -101,6 +101,7 @@ pub(crate) fn problems(part: &Part) -> String {
             names.join(": "),
             with_code(row.text("why"))
         );
+
         let details: Vec<_> =
             row.details(&["status", "target", "check", "why", "fix", "next", "tool"]).collect();
         if !details.is_empty() {
@@ -109,11 +110,13 @@ pub(crate) fn problems(part: &Part) -> String {
         if !row.text("fix").is_empty() {
             _ = writeln!(html, "<p><b>What to do:</b> {}</p>", with_code(row.text("fix")));
         }
+
         if !row.text("next").is_empty() {
             _ = writeln!(html, "<pre><code>{}</code></pre>", row.html("next"));
         }
         html + "</article>\n"
     };
+
     let (settled, open): (Vec<_>, Vec<_>) =
         rows(part).partition(|row| ["pass", "not_applicable"].contains(&row.text("status")));
     let mut html: String = open.iter().map(card).collect();
@@ -125,6 +128,7 @@ pub(crate) fn problems(part: &Part) -> String {
             settled.iter().map(card).collect::<String>()
         );
     }
+
     html + &omitted(part)
 }
 
@@ -145,6 +149,7 @@ pub(crate) fn flow(part: &Part) -> String {
     };
     let writers: Vec<_> = steps.iter().map(writers).collect();
     let mut depths = vec![0; steps.len()];
+
     // A cycle ends with the rounds.
     for _ in 0..steps.len().min(20) {
         depths = writers
@@ -152,6 +157,7 @@ pub(crate) fn flow(part: &Part) -> String {
             .map(|writers| writers.iter().map(|writer| depths[*writer] + 1).max().unwrap_or(0))
             .collect();
     }
+
     let column = |depth: usize| {
         let tiles: String = steps
             .iter()
@@ -161,6 +167,7 @@ pub(crate) fn flow(part: &Part) -> String {
             .collect();
         if tiles.is_empty() { None } else { Some(format!("<ul class=\"tiles\">\n{tiles}</ul>\n")) }
     };
+
     format!(
         "<div class=\"flow\">\n{}</div>\n{}",
         (0..=20).filter_map(column).collect::<String>(),

@@ -11,6 +11,7 @@ pub(crate) fn colour_class(column: &Column, cell: &Cell) -> &'static str {
     if !STATUS_FIELDS.contains(&column.name.as_str()) {
         return "";
     }
+
     match status_text.as_str() {
         "pass" | "ok" | "yes" | "success" | "caught_up" | "up" | "healthy" | "valid" => "pass",
         "warn" | "warning" | "behind" | "up_for_retry" | "expiring" | "unknown" | "running" | "queued" => {
@@ -32,6 +33,7 @@ pub(crate) fn to_html(cell: &Cell, with_day: bool) -> String {
             && word.len() > 7
             && word.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-:".contains(&byte))
     };
+
     let link = |word: &str| {
         if is_advisory(word) {
             format!("<a href=\"https://osv.dev/vulnerability/{word}\">{word}</a>")

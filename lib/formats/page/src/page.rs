@@ -28,6 +28,7 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
     let class = status.map_or("", status_class);
     let mut body = format!("<p class=\"summary {class}\">{}</p>\n", escape_xml(&summary));
     body += &overview(parts);
+
     // The overview has all that there is to say about a bare status.
     let is_shown = |part: &Part| {
         parts.len() < MIN_OVERVIEW_PARTS || !part.rows.is_empty() || part.heading.status.is_none()
@@ -40,6 +41,7 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
         if let Some(text) = &heading.text {
             let _ = writeln!(body, "<p>{}</p>", escape_xml(text));
         }
+
         match heading.draw {
             Some(ChartKind::Tiles) if !part.rows.is_empty() => body += &cards::tiles(part),
             Some(ChartKind::Flow) if !part.rows.is_empty() => body += &cards::flow(part),
@@ -59,8 +61,10 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
             }
             _ => body += &render_table(part),
         }
+
         body += "</section>\n";
     }
+
     Ok(crate::plot::html_page(title, STYLE, &format!("<h1>{}</h1>\n{body}", escape_xml(title))))
 }
 
@@ -82,6 +86,7 @@ fn overview(parts: &[Part]) -> String {
             Status::Fail => "failing",
             Status::Unknown | Status::NotApplicable => "not checked",
         };
+
         let name =
             if part.rows.is_empty() { title } else { format!("<a href=\"#part-{number}\">{title}</a>") };
         Some(format!(
@@ -90,6 +95,7 @@ fn overview(parts: &[Part]) -> String {
             escape_xml(part.heading.text.as_deref().unwrap_or_default())
         ))
     };
+
     let link = |(number, part): (usize, &Part)| {
         if part.heading.status.is_none() {
             Some(format!("<a href=\"#part-{number}\">{}</a>", escape_xml(&heading_of(part))))
@@ -97,9 +103,11 @@ fn overview(parts: &[Part]) -> String {
             None
         }
     };
+
     if parts.len() < MIN_OVERVIEW_PARTS {
         return String::new();
     }
+
     let entries: String = parts.iter().enumerate().filter_map(entry).collect();
     let links: Vec<_> = parts.iter().enumerate().filter_map(link).collect();
     format!(
@@ -131,6 +139,7 @@ fn render_chart(part: &Part, drawing: ChartKind) -> crate::plot::Result<String> 
         _ => None,
     };
     let mut columns = part.columns.clone();
+
     // A table shows dates as they are, but they can be the axis of a line.
     if drawing == ChartKind::Line && columns.iter().all(|column| column.kind != ColumnKind::Time) {
         let has_dates = |col: &usize| {
@@ -140,6 +149,7 @@ fn render_chart(part: &Part, drawing: ChartKind) -> crate::plot::Result<String> 
             columns[col].kind = ColumnKind::Time;
         }
     }
+
     let mut rows = ChartData::new(
         "",
         columns.iter().map(|column| crate::plot::Column::new(&column.name, column.kind)).collect(),
@@ -158,9 +168,11 @@ fn render_chart(part: &Part, drawing: ChartKind) -> crate::plot::Result<String> 
             Value::Text(text.clone())
         }
     };
+
     for row in &part.rows {
         rows.push(row.iter().zip(&columns).map(chart_value).collect());
     }
+
     rows.to_svg(match drawing {
         ChartKind::Line => ChartType::Line,
         ChartKind::Bar | ChartKind::Tiles | ChartKind::Flow => ChartType::Bar,
@@ -175,6 +187,7 @@ fn render_table(part: &Part) -> String {
     let is_multiline = |col: &usize| {
         part.rows.iter().any(|row| matches!(&row[*col], Cell::Text(text) if text.trim_end().contains('\n')))
     };
+
     // Multi-line texts, such as a diff, are shown below their row.
     let (multiline_columns, columns): (Vec<_>, Vec<_>) = (0..part.columns.len()).partition(is_multiline);
     let is_constant =
@@ -182,6 +195,7 @@ fn render_table(part: &Part) -> String {
     let (constant_columns, columns): (Vec<_>, Vec<_>) = columns.into_iter().partition(is_constant);
     let (constant_columns, columns) =
         if columns.is_empty() { (columns, constant_columns) } else { (constant_columns, columns) };
+
     // Hide checksums when a diff is shown.
     let is_checksum =
         |col: &usize| !multiline_columns.is_empty() && part.columns[*col].name.ends_with("_sha256");
@@ -192,6 +206,7 @@ fn render_table(part: &Part) -> String {
         Cell::Number(text) if part.is_verbatim => text.clone(),
         cell => cell_format::to_html(cell, days[col].is_none()),
     };
+
     let name_of = |col: usize| escape_xml(&label(&part.columns[col].name));
     let mut table = String::new();
     if !constant_columns.is_empty() {
@@ -202,6 +217,7 @@ fn render_table(part: &Part) -> String {
             constant_columns.iter().map(describe).collect::<Vec<_>>().join(", ")
         );
     }
+
     let _ = write!(table, "<div><table{}>\n<tr>", class_attribute(if is_wide { "wide" } else { "" }));
     for &col in &columns {
         let column = &part.columns[col];
@@ -209,6 +225,7 @@ fn render_table(part: &Part) -> String {
         let day = day.as_ref().map_or_else(String::new, |day| format!(" <small>{day} UTC</small>"));
         let _ = write!(table, "<th{}>{}{day}", class_attribute(alignment_class(column)), name_of(col));
     }
+
     for row in part.rows.iter().take(MAX_TABLE_ROWS) {
         table += "\n<tr>";
         for &col in &columns {
@@ -219,6 +236,7 @@ fn render_table(part: &Part) -> String {
                 if is_wide { format!(" data-label=\"{}\"", name_of(col)) } else { String::new() };
             let _ = write!(table, "<td{class}{data_label}>{}", format_cell(row, col));
         }
+
         let paragraphs = prose_columns.iter().filter(|&&col| row[col] != Cell::Empty);
         let paragraphs: String = paragraphs
             .map(|&col| format!("<p><b>{}</b> {}</p>", name_of(col), format_cell(row, col)))
@@ -231,6 +249,7 @@ fn render_table(part: &Part) -> String {
                 write!(table, "\n<tr><td colspan=\"{}\"><pre>{}</pre>", columns.len(), format_cell(row, col));
         }
     }
+
     table += "\n</table></div>\n";
     if part.rows.len() > MAX_TABLE_ROWS {
         let _ = writeln!(table, "<p>The first {MAX_TABLE_ROWS} of {}.</p>", row_count_label(part.rows.len()));
@@ -261,6 +280,7 @@ fn common_day(part: &Part, col: usize) -> Option<String> {
     });
     let mut days = days.peekable();
     let first_day = *days.peek()?;
+
     // A lone date, such as the end of a waiver, belongs in its cell.
     let is_single_day =
         part.rows.len() > 2 && part.columns[col].kind == ColumnKind::Time && days.all(|day| day == first_day);

@@ -59,6 +59,7 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
         if line.trim_ascii().is_empty() {
             continue;
         }
+
         let (record, record_fields) =
             parse_record(line).map_err(|error| format!("line {number}: {error}"))?;
         if record == "page-part" {
@@ -75,6 +76,7 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
             has_explicit_parts = true;
             continue;
         }
+
         if !has_explicit_parts && parts.last().is_none_or(|part| part.heading.title != record) {
             parts
                 .push(Part { heading: PagePart { title: record, ..PagePart::default() }, ..Part::default() });
@@ -86,6 +88,7 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
             }
         }
     }
+
     let mut finished_parts = Vec::new();
     for mut part in parts {
         part.finish();
@@ -100,6 +103,7 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
             finished_parts.push(part);
         }
     }
+
     // What to do comes first.
     finished_parts.sort_by_key(|part| has_explicit_parts || part.heading.title != "verdict: upgrades");
     Ok(finished_parts)
@@ -197,6 +201,7 @@ impl Part {
                     } else {
                         None
                     };
+
                     let (_, fields) = parse_record(object.as_bytes()).map_err(|error| error.to_string())?;
                     list.add_row(parent.into_iter().chain(fields).collect());
                     if list.rows.len().saturating_mul(list.columns.len()) > MAX_CELLS {
@@ -206,12 +211,15 @@ impl Part {
                         ));
                     }
                 }
+
                 row[col] = Cell::Empty;
             }
+
             if !list.rows.is_empty() {
                 lists.push(list);
             }
         }
+
         lists.sort_by_key(|list| (!list.heading.title.ends_with(": upgrades"), list.rows.len()));
         Ok(lists)
     }
@@ -232,10 +240,12 @@ impl Part {
         else {
             return;
         };
+
         let rank = |cell: &Cell, order: &[&str]| match cell {
             Cell::Text(word) => order.iter().position(|candidate| candidate == word).unwrap_or(order.len()),
             _ => order.len(),
         };
+
         self.rows.sort_by_key(|row| {
             (
                 rank(&row[status], &["fail", "unknown", "warn", "pass"]),
@@ -250,6 +260,7 @@ impl Part {
         if !self.columns.iter().any(|column| column.name == "package") {
             return;
         }
+
         let mut hidden_columns = Vec::new();
         for col in (0..self.columns.len()).rev() {
             if !SHOWN_FINDING_FIELDS.split(' ').any(|name| name == self.columns[col].name) {
@@ -259,9 +270,11 @@ impl Part {
                 }
             }
         }
+
         if !hidden_columns.is_empty() {
             self.heading.text = Some(format!("Not shown: {}.", hidden_columns.join(", ")));
         }
+
         let Some(col) = self.columns.iter().position(|column| column.name == "package") else { return };
         for row in &mut self.rows {
             if let Cell::Nested(text) = &row[col]
@@ -278,6 +291,7 @@ impl Part {
         for row in &mut self.rows {
             row.resize(self.columns.len(), Cell::Empty);
         }
+
         for col in (0..self.columns.len()).rev() {
             let mut cells =
                 self.rows.iter().map(|row| &row[col]).filter(|cell| **cell != Cell::Empty).peekable();
@@ -288,6 +302,7 @@ impl Part {
                 }
                 continue;
             }
+
             let all_cells = |predicate: fn(&Cell) -> bool| cells.clone().all(predicate);
             self.columns[col].kind = match () {
                 () if all_cells(|cell| matches!(cell, Cell::Number(_))) => crate::plot::ColumnKind::Number,

@@ -36,6 +36,7 @@ fn sections(parts: &[Part]) -> Option<(String, Status)> {
             parts.iter().filter(|part| part.heading.status.is_some_and(|status| statuses.contains(&status)));
         parts.map(|part| part.heading.title.as_str()).collect()
     };
+
     let groups =
         [("Failing", &[Status::Fail]), ("Not checked", &[Status::Unknown]), ("Warnings", &[Status::Warn])];
     let groups = groups
@@ -44,6 +45,7 @@ fn sections(parts: &[Part]) -> Option<(String, Status)> {
         .filter(|(_, titles)| !titles.is_empty());
     let sentences: Vec<_> =
         groups.map(|(label, titles)| format!("{label}: {}.", titles.join(", "))).collect();
+
     Some(match sentences[..] {
         [] => ("No problems.".to_owned(), Status::Pass),
         _ => (
@@ -60,6 +62,7 @@ fn verdicts(parts: &[Part]) -> Option<(String, Status)> {
         words(parts, &["verdict: upgrades"], "want").iter().filter(|version| !version.is_empty()).count();
     let advice =
         if upgrades == 0 { String::new() } else { format!(" Upgrade {}.", count(upgrades, "package")) };
+
     match (results.len(), failed) {
         (0, _) => None,
         (_, 0) => Some(("Passed.".to_owned(), Status::Pass)),
@@ -79,6 +82,7 @@ fn findings(parts: &[Part]) -> Option<(String, Status)> {
         ("pass", "passed"),
         ("not_applicable", "not applicable"),
     ];
+
     let counts = labels.iter().filter(|(status, _)| number(status) > 0);
     let counts: Vec<_> = counts.map(|(status, label)| format!("{} {label}", number(status))).collect();
     let status = match (number("fail"), number("unknown") + number("warn")) {

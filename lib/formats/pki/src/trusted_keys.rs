@@ -66,6 +66,7 @@ pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
             _ => ("", line),
         };
         is_in_block &= !line.contains("-----END ");
+
         let is_scope = !is_in_block && starts_with_keyword(rest, "repo");
         is_in_block |= rest.contains("-----BEGIN ") && !rest.contains("-----END ");
         if let Some((_, section)) = sections.last_mut() {
@@ -79,9 +80,11 @@ pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
             ));
         }
     }
+
     if sections.len() == 1 {
         return keys_of(content, &[]);
     }
+
     let mut keys = Vec::new();
     for (repositories, section) in &sections {
         if !repositories.is_empty() || section.contains("-----BEGIN ") {
@@ -132,6 +135,7 @@ fn parse_patterns(line: &str, keyword: &str) -> Option<Vec<String>> {
             || pattern.split_once('/').is_some_and(|(_, path)| !path.is_empty() && !path.contains([':', '@']))
                 && pattern.chars().all(|c| c.is_ascii_graphic())
     };
+
     let is_known = name.trim_start_matches('\u{feff}').trim().eq_ignore_ascii_case(keyword);
     if !is_known || patterns.is_empty() || !patterns.iter().all(is_valid) {
         return None;
@@ -195,6 +199,7 @@ mod tests {
             let error = parse(format!("{line}\n{KEY}").as_bytes()).unwrap_err();
             assert!(matches!(error, Error::Scope(1, Some(_))), "{line}");
         }
+
         let windows_1252 = [b"repositories: r.lan/shop\x96*\n", KEY.as_bytes()].concat();
         assert!(parse(&windows_1252).is_err());
         assert!(is_declared_unsigned("unsigned: r.lan/shop–*".as_bytes(), "r.lan/shopping/api").is_err());

@@ -39,6 +39,7 @@ fn agrees_with_gpg_on_edited_keys() {
     if !test_support::has_programs(&["gpg", "gpg-agent"]) {
         return;
     }
+
     for (edits, expire) in
         KEY_EDITS.into_iter().zip(["never", "2y", "1y", "never", "1d", "3y", "never", "0", "2030-01-01"])
     {
@@ -46,6 +47,7 @@ fn agrees_with_gpg_on_edited_keys() {
         // Run each step one second later, so that no two signatures have the same time.
         let mut clock_second = 0;
         home.gpg(clock_second, &["--quick-gen-key", "First <one@example.org>", "ed25519", "sign", expire]);
+
         let fingerprint =
             summarize_with_gpg(&home.gpg(clock_second, &["--export"]).stdout)[0].fingerprint.clone();
         for step in edits {
@@ -54,6 +56,7 @@ fn agrees_with_gpg_on_edited_keys() {
                 step.iter().map(|arg| if *arg == "FPR" { fingerprint.as_str() } else { arg }).collect();
             home.gpg(clock_second, &step);
         }
+
         for export in [&["--export"][..], &["--armor", "--export"]] {
             let keyring = home.gpg(clock_second, export).stdout;
             assert_eq!(
@@ -70,13 +73,16 @@ fn agrees_with_gpg_on_several_keys_and_a_revoked_key() {
     if !test_support::has_programs(&["gpg", "gpg-agent"]) {
         return;
     }
+
     let home = GpgHome::new();
     home.gpg(0, &["--quick-gen-key", "First <one@example.org>", "ed25519", "sign", "1y"]);
     home.gpg(0, &["--quick-gen-key", "Second <two@example.org>", "rsa2048", "default", "never"]);
+
     let keyring = home.gpg(0, &["--armor", "--export"]).stdout;
     let summaries = summarize_with_parser(&keyring);
     assert_eq!(summaries.len(), 2);
     assert_eq!(summaries, summarize_with_gpg(&keyring));
+
     // gpg pre-generates a revocation certificate and disables it with a colon before the armour.
     let revocation = home.path().join(format!("openpgp-revocs.d/{}.rev", summaries[0].fingerprint));
     let certificate_text = std::fs::read_to_string(&revocation)
@@ -84,6 +90,7 @@ fn agrees_with_gpg_on_several_keys_and_a_revoked_key() {
         .replace(":-----BEGIN", "-----BEGIN");
     std::fs::write(&revocation, certificate_text).expect("the certificate is written");
     home.gpg(1, &["--import", &revocation.display().to_string()]);
+
     let keyring = home.gpg(1, &["--export"]).stdout;
     let summaries = summarize_with_parser(&keyring);
     assert!(summaries[0].is_revoked && !summaries[1].is_revoked);
@@ -114,6 +121,7 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
     let home = GpgHome::new();
     let file = home.path().join("keyring");
     std::fs::write(&file, keyring).expect("a keyring is written");
+
     let output =
         home.gpg(2, &["--show-keys", "--with-colons", "--fixed-list-mode", &file.display().to_string()]);
     let colon_listing = String::from_utf8(output.stdout).expect("UTF-8");
@@ -123,6 +131,7 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
         let colon_fields: Vec<_> = line.split(':').collect();
         let created_at = colon_fields[5].parse().unwrap_or_default();
         let expires_at = colon_fields[6].parse().ok();
+
         match colon_fields[0] {
             "pub" => {
                 in_subkey = false;
@@ -158,6 +167,7 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
             _ => {}
         }
     }
+
     for key in &mut keys {
         key.user_ids = sorted(std::mem::take(&mut key.user_ids));
         key.subkeys = sorted(std::mem::take(&mut key.subkeys));
@@ -168,6 +178,7 @@ fn summarize_with_gpg(keyring: &[u8]) -> Vec<KeySummary> {
             }
         }
     }
+
     sorted_by_user_ids(keys)
 }
 
@@ -207,6 +218,7 @@ impl GpgHome {
             "--pinentry-mode",
             "loopback",
         ]);
+
         let output = command.args(["--faked-system-time", &time]).args(args).output().expect("gpg runs");
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         output

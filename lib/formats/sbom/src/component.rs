@@ -43,6 +43,7 @@ pub(crate) fn image_properties(bom: &Bom) -> Vec<Property> {
     let mut layers: Vec<_> = bom.packages.iter().filter_map(|package| package.layer.as_ref()).collect();
     layers.sort_unstable();
     layers.dedup();
+
     let layers = layers.into_iter().map(|layer| {
         let command = layer.created_by.as_ref().map_or_default(|command| format!(" {command}"));
         Property::new(format!("{LAYER_PROPERTY}:{}", layer.index), format!("{}{command}", layer.diff_id))
@@ -82,6 +83,7 @@ pub(crate) fn parse_image_properties(
             layers.push(PackageLayer { index, diff_id: value.clone(), created_by: None });
         }
     }
+
     (layers, unread_files, harmless_files)
 }
 
@@ -118,6 +120,7 @@ impl DeclaredPackage<'_> {
         let version = purl.version.clone().ok_or("no version")?;
         let epoch = purl.qualifier("epoch").filter(|epoch| *epoch != "0" && !version.contains(':'));
         let version = epoch.map_or(version.clone(), |epoch| format!("{epoch}:{version}"));
+
         // URL normalization loses capitals and underscores, so prefer the declared name if it matches.
         let normalized_purl = Purl::new(kind, &self.name, "");
         let is_same_name = normalized_purl.name == purl.name
@@ -125,6 +128,7 @@ impl DeclaredPackage<'_> {
         let name = if is_same_name { self.name.clone() } else { purl.full_name() };
         let mut package = Package::new(kind, &name, &version, &self.location);
         self.purl.clone_into(&mut package.purl);
+
         if kind.is_distro() {
             let source = self
                 .source
@@ -134,6 +138,7 @@ impl DeclaredPackage<'_> {
             (package.source_name, package.source_version) = source.unzip();
             package.distro = self.release(&purl);
         }
+
         package.layer = self.layer();
         package.owner = self.property("bareplane:owner").map(str::to_owned);
         package.replace = self.property("bareplane:replace").map(str::to_owned);

@@ -78,6 +78,7 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
         properties: component::image_properties(bom),
         ..Component::default()
     };
+
     let os = package_list.distro.as_deref().map(|distro| {
         let (name, version) = release::split_release(distro);
         Component {
@@ -88,6 +89,7 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
             ..Component::default()
         }
     });
+
     let packages = bom.packages.iter().enumerate().map(|(index, package)| package_component(index, package));
     let document = OutputDocument {
         schema: "http://cyclonedx.org/schema/bom-1.6.schema.json",
@@ -111,6 +113,7 @@ fn package_component(index: usize, package: &Package) -> Component {
     let (group, name) = package.name.split_once(':').unwrap_or(("", &package.name));
     let mut properties = component::trivy_source_properties(package);
     properties.extend(component::package_properties(package));
+
     Component {
         kind: "library".to_owned(),
         bom_ref: Some(format!("package-{index}")),
@@ -154,6 +157,7 @@ pub(crate) fn read_xml(text: &str) -> Result<Bom, Error> {
             if text.contains("spdx.org/rdf") { "SPDX as RDF" } else { "XML, but not CycloneDX" };
         return Err(Error::Unsupported(format_name));
     }
+
     let root_child = |name| xml::children(root, name).next();
     let mut input_document = InputDocument::default();
     if let Some(metadata) = root_child("metadata") {
@@ -164,6 +168,7 @@ pub(crate) fn read_xml(text: &str) -> Result<Bom, Error> {
             tools.filter(|node| node.tag_name().name() == "name").map(|name| Value::String(xml::text(name)));
         input_document.metadata.tools = Value::Array(names.collect());
     }
+
     input_document.components = root_child("components").map_or_default(components_from_xml);
     Ok(build_bom(input_document))
 }
@@ -178,11 +183,13 @@ fn build_bom(input: InputDocument) -> Bom {
     let mut all_components = Vec::new();
     flatten(components, &mut all_components);
     flatten(target.components, &mut all_components);
+
     for component in &mut all_components {
         component.is_assembly |= !target.name.is_empty()
             && (&component.name, &component.version, &component.purl)
                 == (&target.name, &target.version, &target.purl);
     }
+
     let (layers, unread_files, harmless_files) = component::parse_image_properties(&target.properties);
     let os = all_components.iter().find(|component| component.kind == "operating-system");
     let distro = os.map(|os| release_id(&os.name, &os.version));
@@ -198,6 +205,7 @@ fn build_bom(input: InputDocument) -> Bom {
             ..PackageList::default()
         },
     };
+
     for component in &all_components {
         if component.purl.is_empty() {
             if component.is_package() && !component.is_assembly {
@@ -207,6 +215,7 @@ fn build_bom(input: InputDocument) -> Bom {
             }
             continue;
         }
+
         let locations = component.locations();
         for location in locations {
             let declared_package = DeclaredPackage {
@@ -218,6 +227,7 @@ fn build_bom(input: InputDocument) -> Bom {
                 distro: bom.list.distro.as_deref(),
                 layers: &layers,
             };
+
             match declared_package.to_package() {
                 Ok(package) => bom.packages.push(package),
                 Err(_) if component.is_assembly || declared_package.is_github_action() => {}
@@ -227,6 +237,7 @@ fn build_bom(input: InputDocument) -> Bom {
             }
         }
     }
+
     component::fill_implicit_fields(&mut bom.packages, &metadata.tools.to_string());
     bom.sort_and_count();
     bom
@@ -247,6 +258,7 @@ impl Component {
         let properties = xml::children(node, "properties").flat_map(|list| xml::children(list, "property"));
         let evidence_nodes = node.children().filter(|child| child.tag_name().name() == "evidence");
         let evidence_nodes = evidence_nodes.flat_map(|evidence| evidence.descendants());
+
         Self {
             kind: node.attribute("type").unwrap_or_default().to_owned(),
             group: child_text("group"),
@@ -303,6 +315,7 @@ impl Component {
                 path_property.map_or_default(|property| property.value.trim_start_matches('/').to_owned()),
             );
         }
+
         locations
     }
 }

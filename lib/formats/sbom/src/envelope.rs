@@ -26,6 +26,7 @@ fn unwrap_once(document: &Value) -> Option<Value> {
         let predicate = field("predicate")?;
         return Some(predicate.get("Data").cloned().unwrap_or(predicate));
     }
+
     let has_single_field = document.as_object().is_some_and(|fields| fields.len() == 1);
     if has_single_field { field("sbom").or_else(|| field("SPDX")) } else { None }
 }

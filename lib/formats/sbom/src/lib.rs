@@ -114,6 +114,7 @@ pub fn read(input: &[u8]) -> Result<Bom, Error> {
     if let Some(bom) = read_records(input)? {
         return Ok(bom);
     }
+
     let sbom_text = str::from_utf8(input).unwrap_or_default();
     if sbom_text.trim_start().starts_with('<') {
         return cyclonedx::read_xml(sbom_text);
@@ -121,6 +122,7 @@ pub fn read(input: &[u8]) -> Result<Bom, Error> {
     if spdx::is_tag_value(sbom_text) {
         return Ok(spdx::read_tag_value(sbom_text));
     }
+
     match serde_json::from_slice(input) {
         Ok(Value::Array(_)) => read_json_sequence(input, Error::UnknownFormat),
         Ok(value) => read_document(value),
@@ -143,6 +145,7 @@ fn read_json_sequence(text: &[u8], fallback_error: Error) -> Result<Bom, Error> 
     if let Some(bom) = read_records(&lines)? {
         return Ok(bom);
     }
+
     let values = lines.split(|&byte| byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok());
     let mut boms: Vec<_> = values.filter_map(|value: Value| read_document(value).ok()).collect();
     match (boms.pop(), boms.len()) {
@@ -158,9 +161,11 @@ fn read_document(value: Value) -> Result<Bom, Error> {
     if let Value::String(text) = &document {
         return read(text.as_bytes());
     }
+
     envelope::normalize(&mut document);
     let field_contains =
         |name: &str, needle: &str| document[name].as_str().is_some_and(|text| text.contains(needle));
+
     if field_contains("bomFormat", "CycloneDX") || field_contains("$schema", "cyclonedx") {
         cyclonedx::read(document)
     } else if field_contains("spdxVersion", "SPDX-2") {
@@ -203,8 +208,10 @@ fn read_records(text: &[u8]) -> Result<Option<Bom>, Error> {
             // Skip records of other types; a stream may mix them.
             _ => {}
         }
+
         is_first = false;
     }
+
     match (is_first, has_ended) {
         (true, _) => Ok(None),
         (_, true) => Ok(Some(bom)),

@@ -18,6 +18,7 @@ pub(crate) fn infer_owners(packages: &mut [Package]) {
             candidates.entry((kind, normalize(name))).or_default().push(owner);
         }
     }
+
     for package in packages.iter_mut().filter(|package| is_system_path(&package.location)) {
         let name = normalize(package.name.rsplit(':').next().unwrap_or_default());
         let mut owners = candidates.get(&(package.kind, name)).into_iter().flatten();
@@ -33,6 +34,7 @@ fn language_name(name: &str) -> Option<(PackageType, &str)> {
     if let Some(library) = name.strip_circumfix("lib", "-java") {
         return Some((PackageType::Maven, library));
     }
+
     let (prefix, project) = name.split_once('-')?;
     let kind = match prefix.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
         "py" | "python" => PackageType::Pypi,

@@ -46,12 +46,14 @@ impl Purl {
             | PackageType::Apk => name.to_lowercase(),
             _ => name.to_owned(),
         };
+
         let parts = match kind {
             PackageType::Maven => name.split_once(':'),
             PackageType::Npm | PackageType::Golang | PackageType::Composer => name.rsplit_once('/'),
             _ => None,
         };
         let (namespace, name) = parts.unwrap_or(("", &name));
+
         Self {
             kind: kind.as_str().to_owned(),
             namespace: namespace.to_owned(),
@@ -98,10 +100,12 @@ impl fmt::Display for Purl {
         for part in self.namespace.split('/').filter(|part| !part.is_empty()) {
             write!(f, "{}/", percent_encode(part, ":"))?;
         }
+
         write!(f, "{}", percent_encode(&self.name, ":"))?;
         if let Some(version) = &self.version {
             write!(f, "@{}", percent_encode(version, ":"))?;
         }
+
         let mut separator = '?';
         for (key, value) in &self.qualifiers {
             write!(f, "{separator}{key}={}", percent_encode(value, ":/"))?;
@@ -136,6 +140,7 @@ fn parse_purl(text: &str) -> Option<Purl> {
     let unparsed_text = text.strip_prefix("pkg:")?.trim_start_matches('/');
     let (unparsed_text, subpath) = unparsed_text.rsplit_once('#').unwrap_or((unparsed_text, ""));
     let (unparsed_text, query) = unparsed_text.split_once('?').unwrap_or((unparsed_text, ""));
+
     // An `@` that is followed by a slash starts an npm scope, not a version.
     let (path, version) = match unparsed_text.rsplit_once('@') {
         Some((path, version)) if !version.contains('/') && !path.ends_with('/') => (path, Some(version)),
@@ -144,11 +149,13 @@ fn parse_purl(text: &str) -> Option<Purl> {
     let (kind, path) = path.trim_end_matches('/').split_once('/')?;
     let (namespace, name) = path.rsplit_once('/').unwrap_or(("", path));
     let mut qualifiers = BTreeMap::new();
+
     for (key, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
         if !value.is_empty() {
             qualifiers.insert(key.to_lowercase(), percent_decode(value)?);
         }
     }
+
     let purl = Purl {
         kind: kind.to_lowercase(),
         namespace: percent_decode(namespace)?,

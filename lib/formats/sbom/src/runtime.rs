@@ -79,6 +79,7 @@ impl Runtime {
             Self::Redis,
             Self::Ruby,
         ];
+
         let packaged = |is_source: fn(PackageType) -> bool| -> Vec<Self> {
             let names = || packages.iter().filter(|package| is_source(package.kind));
             let is_packaged = |runtime: &Self| names().any(|package| runtime.is_package_name(&package.name));
@@ -86,6 +87,7 @@ impl Runtime {
         };
         let by_distro = packaged(PackageType::is_distro);
         let by_bitnami = packaged(|kind| kind == PackageType::Bitnami);
+
         packages.retain(|package| {
             let runtime =
                 if package.kind == PackageType::Generic { Self::from_name(&package.name) } else { None };

@@ -66,6 +66,7 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
         image["layers"].as_array().into_iter().flatten().filter_map(|layer| non_empty_text(&layer["digest"]));
     let layers: Vec<_> =
         (0..).zip(layers).map(|(index, diff_id)| PackageLayer { index, diff_id, created_by: None }).collect();
+
     let mut bom = Bom {
         packages: Vec::new(),
         list: PackageList {
@@ -81,6 +82,7 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
             ..PackageList::default()
         },
     };
+
     for artifact in &artifacts {
         let first_location = artifact.locations.first();
         let layer = first_location.map_or_default(|location| location.layer_id.clone());
@@ -98,6 +100,7 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
             distro: bom.list.distro.as_deref(),
             layers: &layers,
         };
+
         match declared_package.to_package() {
             Ok(package) => bom.packages.push(package),
             Err(_) if declared_package.is_github_action() => {}
@@ -110,6 +113,7 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
             }
         }
     }
+
     component::fill_implicit_fields(&mut bom.packages, "syft");
     bom.sort_and_count();
     Ok(bom)

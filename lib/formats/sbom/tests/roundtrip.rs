@@ -93,6 +93,7 @@ proptest! {
 fn reports_a_stream_without_the_closing_record_as_truncated() {
     let package = serde_json::to_string(&Package::new(PackageType::Npm, "a", "1", "b")).unwrap();
     assert!(matches!(read(package.as_bytes()), Err(sbom::Error::Truncated)));
+
     // Truncation at any byte is retryable.
     let record_stream = format!("{package}\n{}", serde_json::to_string(&PackageList::default()).unwrap());
     assert!(read(record_stream.as_bytes()).is_ok());
@@ -135,9 +136,11 @@ fn parses_source_epoch_layer_and_release_from_trivy() {
          "properties":[{"name":"aquasecurity:trivy:SrcName","value":"zlib"},{"name":"aquasecurity:trivy:SrcEpoch","value":"1"},
            {"name":"aquasecurity:trivy:SrcVersion","value":"1.2.13.dfsg"},{"name":"aquasecurity:trivy:SrcRelease","value":"1"},
            {"name":"aquasecurity:trivy:LayerDiffID","value":"sha256:bb"}]}]}"#;
+
     let bom = read(document.as_bytes()).unwrap();
     assert_eq!(bom.list.distro.as_deref(), Some("debian-12"));
     assert!(bom.list.unread.is_empty());
+
     let [package] = bom.packages.as_slice() else { panic!("{bom:?}") };
     assert_eq!(package.version, "1:1.2.13.dfsg-1");
     assert_eq!(package.source_name.as_deref(), Some("zlib"));
@@ -158,6 +161,7 @@ fn parses_the_source_from_syft_urls() {
         {"type":"library","group":"org.slf4j","name":"slf4j-api","version":"2.0.9","purl":"pkg:maven/org.slf4j/slf4j-api@2.0.9"},
         {"type":"application","name":"busybox","version":"1.37.0","purl":"pkg:generic/busybox@1.37.0"},
         {"type":"file","name":"/app.jar"}]}"#;
+
     let bom = read(document.as_bytes()).unwrap();
     let sources: Vec<_> = bom
         .packages
@@ -170,6 +174,7 @@ fn parses_the_source_from_syft_urls() {
             )
         })
         .collect();
+
     assert_eq!(
         sources,
         [
@@ -195,6 +200,7 @@ fn parses_spdx_from_trivy_and_syft() {
          "externalRefs":[{"referenceCategory":"PACKAGE-MANAGER","referenceType":"purl","referenceLocator":"pkg:apk/alpine/libcrypto1.1@1.1.1o-r0?distro=3.16.0"}]},
         {"SPDXID":"SPDXRef-Package-4","name":"musl","versionInfo":"1.2.3-r0","sourceInfo":"acquired package info from APK DB: /lib/apk/db/installed",
          "externalRefs":[{"referenceCategory":"PACKAGE-MANAGER","referenceType":"purl","referenceLocator":"pkg:apk/alpine/musl@1.2.3-r0?distro=alpine-3.16.0"}]}]}"#;
+
     let bom = read(document.as_bytes()).unwrap();
     let [crypto, musl] = bom.packages.as_slice() else { panic!("{bom:?}") };
     assert_eq!(crypto.source_name.as_deref(), Some("openssl"));

@@ -59,6 +59,7 @@ fn matches_an_image_by_digest_repository_or_hash() {
             "{product}"
         );
     }
+
     for product in [
         format!(r#"{{"@id":"pkg:oci/app@{}"}}"#, encoded_digest.replace("5b0b", "0000")),
         r#"{"@id":"pkg:oci/app?repository_url=registry.lan:5000/other/app"}"#.into(),
@@ -131,6 +132,7 @@ fn matches_all_spellings_of_docker_hub() {
         ] {
             assert!(openvex_reason_for(target, &statement(&product)).is_some(), "{target} {product}");
         }
+
         for product in [
             r#""pkg:docker/team/app@2""#,
             r#""pkg:oci/app?repository_url=ghcr.io/team/app""#,
@@ -220,12 +222,14 @@ fn cyclonedx_resolves_local_and_external_references() {
               "affects":[{{"ref":"{reference}","versions":[{versions}]}}]}}]}}"#
         )
     };
+
     let encoded_purl = purl.replace('%', "%25").replace(':', "%3A").replace('@', "%40");
     for reference in ["ssl".to_owned(), purl.clone(), format!("urn:cdx:1/1#{encoded_purl}")] {
         let reason = waiver_reason("app", &document("not_affected", &reference, ""));
         assert_eq!(reason.as_deref(), Some("VEX: not called"), "{reference}");
         assert_eq!(waiver_reason("app", &document("exploitable", &reference, "")), None);
     }
+
     let unaffected_version = r#"{"version":"9","status":"unaffected"}"#;
     assert_eq!(
         waiver_reason("app", &document("not_affected", "ssl", unaffected_version)),

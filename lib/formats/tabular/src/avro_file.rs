@@ -48,12 +48,14 @@ impl AvroConverter {
                 }
             }
         }
+
         let schema = metadata.get(b"avro.schema".as_slice()).ok_or_else(|| damaged("it has no schema"))?;
         let codec = metadata.get(b"avro.codec".as_slice()).map_or("null", String::as_str);
         let unsupported = |_| {
             Error::new(format!("Avro with {codec} compression is not supported"))
                 .hint("write it with deflate, snappy or zstandard")
         };
+
         Ok(Self {
             schema: Schema::parse(schema, &[]).map_err(damaged)?,
             codec: codec.parse().map_err(unsupported)?,
@@ -77,6 +79,7 @@ impl AvroConverter {
         if self.rows_left == 0 && !self.read_block(input)? {
             return Ok(false);
         }
+
         // A row must be an object.
         let (prefix, suffix): (&[u8], &[u8]) =
             if self.schema.is_record() { (b"", b"\n") } else { (b"{\"value\":", b"}\n") };
@@ -87,6 +90,7 @@ impl AvroConverter {
             out.extend_from_slice(suffix);
             self.rows_left -= 1;
         }
+
         self.position = self.block.len() - data.len();
         if self.rows_left == 0 && !data.is_empty() {
             return Err(damaged("a block is longer than its rows"));
@@ -99,12 +103,14 @@ impl AvroConverter {
         if input.read(&mut first_byte)? == 0 {
             return Ok(false);
         }
+
         let row_count = read_long(&mut first_byte.chain(&mut *input))?;
         self.block = read_bytes(input)?;
         self.position = 0;
         if read_array(input)? != self.sync_marker {
             return Err(damaged("a block does not end with the sync marker"));
         }
+
         self.codec.decompress(&mut self.block).map_err(damaged)?;
         // Only rows without any value take no bytes, and no writer puts that many into a block.
         let max_rows = self.block.len().max(1 << 20) as u64;

@@ -40,10 +40,12 @@ pub(crate) fn binary_format<S: Source>(input: &mut Replay<S>) -> io::Result<Opti
     if is_compressed {
         head = read_magic(InputReader::text(input.peek()))?;
     }
+
     let workbook = |kind: &str| {
         let hint = "save the sheet as CSV UTF-8, or convert it: in2csv FILE";
         Err(Error::new(format!("this is {kind}")).hint(hint).into())
     };
+
     match &head[..] {
         b"PAR1" => Ok(Some((Format::Parquet, is_compressed))),
         b"PARE" if input.file().as_ref().is_some_and(crate::parquet_file::has_encrypted_footer) => {
@@ -111,17 +113,20 @@ pub(crate) fn text_kind<S: Source>(
         if line_count >= 2 && !reader.has_buffered_data() && !reader.input().is_ready_within(SAMPLE_PAUSE) {
             break;
         }
+
         let length = reader.read(&mut chunk)?;
         let new_start = text.len().saturating_sub(3);
         text.extend_from_slice(&chunk[..length]);
         is_complete = length == 0;
         line_count += memchr::memchr_iter(b'\n', &chunk[..length]).count();
+
         if let Some(json) = json_kind(&text, new_start, promised.is_some())
             && format.is_none()
         {
             return Ok(json);
         }
     }
+
     if format.is_none() {
         let first_lines = String::from_utf8_lossy(&text[..text.len().min(64 << 10)]);
         let is_table = match ForeignFormat::detect_text(&first_lines) {
@@ -136,6 +141,7 @@ pub(crate) fn text_kind<S: Source>(
             return Ok(Text::Other);
         }
     }
+
     Ok(Text::Table(Head { text, is_complete }))
 }
 

@@ -145,6 +145,7 @@ impl<S: Source> RowReader<S> {
         let has_input = |reader: &InputReader<Replay<S>>| {
             reader.has_buffered_data() || reader.input().has_buffered_data()
         };
+
         self.position < self.lines.len()
             || match &self.state {
                 State::Undetected(_) => false,
@@ -185,6 +186,7 @@ impl<S: Source> RowReader<S> {
         if *format == Some(Format::Json) {
             return Ok(State::Lines(InputReader::records(input)));
         }
+
         match (detect::binary_format(&mut input)?, *format) {
             (Some((found, _)), Some(format)) if found != format => {
                 return Err(Error::new(format!("this is {found}, not {format}"))
@@ -213,6 +215,7 @@ impl<S: Source> RowReader<S> {
             }
             (None, _) => {}
         }
+
         let head = match detect::text_kind(&mut input, *format, *promised_format, csv.encoding)? {
             Text::Table(head) => head,
             Text::Other => return Ok(State::Lines(InputReader::records(input).with_encoding(csv.encoding))),
@@ -220,10 +223,12 @@ impl<S: Source> RowReader<S> {
                 return Ok(State::Lines(InputReader::text(input).with_encoding(csv.encoding)));
             }
         };
+
         let mut reader = InputReader::text(input).with_encoding(csv.encoding);
         io::copy(&mut (&mut reader).take(head.text.len() as u64), &mut io::sink())?;
         let mut csv = csv.clone();
         csv.separator = csv.separator.or((*format == Some(Format::Tsv)).then_some(b'\t'));
+
         let default_separator = if *promised_format == Some(Format::Tsv) { b'\t' } else { b',' };
         let origin = Origin {
             default_separator,
@@ -260,6 +265,7 @@ impl<S: Source> Read for RowReader<S> {
             };
             self.is_finished = !has_more.inspect_err(|_| self.lines.clear())?;
         }
+
         let length = (&self.lines[self.position..]).read(buffer)?;
         self.position += length;
         Ok(length)

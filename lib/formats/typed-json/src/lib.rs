@@ -111,6 +111,7 @@ impl<Id: PartialEq> Expansion<Id> {
         {
             return ColumnType::Json;
         }
+
         self.struct_count += 1;
         self.ancestors.push(id);
         let members = members(self);

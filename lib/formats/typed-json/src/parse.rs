@@ -120,6 +120,7 @@ impl Decimal {
         } else {
             return None;
         }
+
         Some(Self { scale, ..self })
     }
 

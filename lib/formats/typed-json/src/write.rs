@@ -41,6 +41,7 @@ pub fn decimal(unscaled: &[u8], scale: i64, out: &mut Vec<u8>) -> Option<()> {
         length if length * 12 / 5 > MAX_DECIMAL_DIGITS => return None,
         _ => out.extend_from_slice(BigInt::from_signed_bytes_be(unscaled).to_string().as_bytes()),
     }
+
     let digits_start = start + usize::from(out[start] == b'-');
     if scale > 0 {
         let missing_zeros = (places + 1).saturating_sub(out.len() - digits_start);
@@ -151,6 +152,7 @@ fn push_time(nanos: i128, out: &mut Vec<u8>) {
         out.push(b':');
         push_digits::<2>(part, out);
     }
+
     let fraction = i64::try_from(nanos % NANOS_PER_SECOND).unwrap_or_default();
     if fraction != 0 {
         out.push(b'.');
@@ -187,6 +189,7 @@ mod tests {
         {
             assert_eq!(written(|out| decimal(&unscaled.to_be_bytes(), scale, out)), expected);
         }
+
         let two_to_the_128 = [[1].as_slice(), &[0; 16]].concat();
         assert_eq!(
             written(|out| decimal(&two_to_the_128, 1, out)),

@@ -69,9 +69,11 @@ fn split(text: &str) -> Option<(&str, Option<u16>)> {
         }
         (host, rest)
     };
+
     if rest.is_empty() {
         return Some((host, None));
     }
+
     let digits = rest.strip_prefix(':').filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
     Some((host, Some(digits.parse().ok().filter(|port| *port > 0)?)))
 }

@@ -49,6 +49,7 @@ fn round_trips(text: &str, is_f32: bool) -> bool {
     let precision = digits.trim_start_matches('0').len().saturating_sub(1);
     let is_same =
         |formatted: &str| Decimal::parse(formatted).is_some_and(|formatted| formatted == exact_decimal);
+
     is_same(&format!("{float:.precision$e}"))
         || if is_f32 {
             text.parse::<f32>().is_ok_and(|float| is_same(&float.to_string()))
@@ -73,6 +74,7 @@ impl Decimal {
         {
             return None;
         }
+
         Some(Self {
             is_negative: literal.is_negative && powers.is_some(),
             integer: literal.digits(0..integer_digits),
@@ -189,6 +191,7 @@ mod tests {
         ] {
             assert_eq!(canonical(text), expected, "{text}");
         }
+
         assert_eq!((canonical("1e999999999"), canonical("x")), ("1e999999999".into(), "x".into()));
         assert_eq!(
             (parse_integer("7.0"), parse_integer("-3"), parse_integer("7.5"), parse_integer("")),
@@ -206,6 +209,7 @@ mod tests {
         for inexact in ["9007199254740993", "3.14159265358979323846", "0.10000000000000000001", "1e999"] {
             assert!(!fits_float(inexact, false), "{inexact}");
         }
+
         assert!(fits_float("16777216", true) && fits_float("23.456789", true) && fits_float("1e10", true));
         assert!(
             !fits_float("16777217", true) && !fits_float("0.123456789012", true) && !fits_float("1e40", true)

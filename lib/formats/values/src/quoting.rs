@@ -25,6 +25,7 @@ pub fn python_literal(value: &Value, indent: usize) -> String {
     if indent + single_line.len() <= MAX_LINE_WIDTH {
         return single_line;
     }
+
     let (open, close, items): (_, _, Vec<String>) = match value {
         Value::Array(items) if items.iter().all(is_scalar) => return single_line,
         Value::Array(items) => {
@@ -74,6 +75,7 @@ pub fn python_string(text: &str) -> String {
             code => literal += &format!("\\U{code:08x}"),
         }
     }
+
     literal.push('"');
     literal
 }

@@ -91,6 +91,7 @@ impl TimestampParser {
         if let Some(millis) = suffix.try_into().ok().and_then(parse_millis_suffix) {
             return Some((self.cached_minutes * 60_000 + millis) * 1000);
         }
+
         let (seconds, suffix) = match suffix {
             [b':', tens @ b'0'..=b'6', ones @ b'0'..=b'9', suffix @ ..] => {
                 (i64::from(tens - b'0') * 10 + i64::from(ones - b'0'), suffix)
@@ -103,6 +104,7 @@ impl TimestampParser {
             _ => (0, suffix),
         };
         let minutes = self.cached_minutes - parse_offset(zone)?;
+
         // A leap second is treated as the first second of the next minute.
         (seconds <= 60).then_some((minutes * 60 + seconds) * 1_000_000 + micros)
     }
@@ -130,9 +132,11 @@ fn parse_minute_prefix(text: &[u8; 16]) -> Option<i64> {
         let ones = text[i + 1].wrapping_sub(b'0');
         if tens < 10 && ones < 10 { Some(i64::from(tens) * 10 + i64::from(ones)) } else { None }
     };
+
     if text[4] != b'-' || text[7] != b'-' || text[13] != b':' || !matches!(text[10], b'T' | b't' | b' ') {
         return None;
     }
+
     let year = two_digits(0)? * 100 + two_digits(2)?;
     let month = two_digits(5)?;
     let day = two_digits(8)?;
@@ -219,6 +223,7 @@ fn parse_explicit_offset(zone: &[u8]) -> Option<i64> {
         [h, hh] => ([h, hh], [&b'0', &b'0']),
         _ => return None,
     };
+
     let two_digits = |[tens, ones]: [&u8; 2]| {
         if tens.is_ascii_digit() && ones.is_ascii_digit() {
             Some(i64::from(tens - b'0') * 10 + i64::from(ones - b'0'))
@@ -241,6 +246,7 @@ pub fn write_rfc3339(time_us: i64, out: &mut String) {
     let hour = seconds / 3600;
     let minute = seconds / 60 % 60;
     let second = seconds % 60;
+
     let width = if year < 0 { 5 } else { 4 };
     let _ = write!(out, "{year:0width$}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     let _ = match micros {
@@ -345,6 +351,7 @@ mod tests {
                     .iter()
                     .fold(0, |number, digit| number * 10 + i64::from(digit.wrapping_sub(b'0')))
             };
+
             assert_eq!(
                 parse_millis_suffix(suffix),
                 is_valid.then(|| number(1, 3) * 1000 + number(4, 7)),

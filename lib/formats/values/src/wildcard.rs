@@ -47,6 +47,7 @@ impl Syntax {
                 last_star = Some((rest, text.chars()));
                 continue;
             }
+
             let mut chars = text.chars();
             let Some(c) = chars.next() else { return pattern.is_empty() };
             (pattern, text) = match (self.match_char(pattern, c), &mut last_star) {
@@ -81,6 +82,7 @@ impl Syntax {
 fn match_class(pattern: &str, c: char) -> Option<(bool, &str)> {
     let negated = pattern.strip_prefix(['!', '^']);
     let members = negated.unwrap_or(pattern);
+
     // A `]` in the first place is a member.
     let (end, _) = members.match_indices(']').find(|(index, _)| *index > 0)?;
     let mut chars = members[..end].chars();
@@ -112,6 +114,7 @@ mod tests {
         ] {
             assert!(matches(pattern, matching) && !matches(pattern, other), "{pattern}");
         }
+
         assert!(!matches(&"*a".repeat(40), &"a".repeat(39)));
         assert!(parse("v[0-9]*").is_ok() && parse("v[0-9").is_err());
     }

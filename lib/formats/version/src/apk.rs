@@ -66,6 +66,7 @@ fn next_token<'a>(last: Token<'_>, text: &'a str) -> Option<(Token<'a>, &'a str)
             last,
             Token::Letter(_) | Token::PreSuffix(_) | Token::PostSuffix(_) | Token::SuffixNumber(_)
         );
+
     match first_char {
         'a'..='z' if in_numbers => Some((Token::Letter(first_char), remaining_text)),
         '.' if in_numbers => {

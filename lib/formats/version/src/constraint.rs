@@ -74,6 +74,7 @@ impl Comparator {
         let bound = &self.version;
         let precision = self.version.precision;
         let shares_prefix = |count: usize| version.numbers[..count] == bound.numbers[..count];
+
         // In `<=1.1` and `>1.1`, the bound covers all of 1.1.x.
         let prefix_order = version.numbers[..precision].cmp(&bound.numbers[..precision]);
         match self.operator {
@@ -141,6 +142,7 @@ fn parse_conjunction(text: &str) -> Result<Conjunction, ParseError> {
         } else {
             terms.push(Comparator { operator, version });
         }
+
         remaining_text = tail.trim_start();
         if remaining_text.is_empty() {
             return Ok(terms);

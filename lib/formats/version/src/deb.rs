@@ -18,6 +18,7 @@ pub(crate) fn parse(text: &str) -> Result<DebVersion<'_>, ParseError> {
     if !is_number(epoch) {
         return Err(ParseError::new(text, "its epoch is not a number"));
     }
+
     let (upstream, revision) = without_epoch.rsplit_once('-').unwrap_or((without_epoch, ""));
     if upstream.is_empty() {
         return Err(ParseError::new(text, "it is empty"));
@@ -49,6 +50,7 @@ impl Ord for Part<'_> {
                 return order;
             }
         }
+
         Ordering::Equal
     }
 }

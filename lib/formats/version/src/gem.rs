@@ -40,12 +40,14 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Segment<'_>>, ParseError> {
             }
             _ => return Err(ParseError::new(text, "it has a character that gem versions cannot have")),
         };
+
         if !has_word && matches!(segment, Segment::Word(_)) {
             has_word = true;
             trim_trailing_zeros(&mut segments);
         }
         segments.push(segment);
     }
+
     trim_trailing_zeros(&mut segments);
     Ok(segments)
 }

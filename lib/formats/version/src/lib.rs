@@ -153,6 +153,7 @@ impl Scheme {
         if text.len() > MAX_VERSION_BYTES {
             return Err(ParseError::new(text, "it is too long"));
         }
+
         let parsed_version = match self {
             Self::Apk => ParsedVersion::Apk(text),
             Self::Composer => ParsedVersion::Composer(text.trim_prefix(['v', 'V']), 0),
@@ -213,6 +214,7 @@ impl Version<'_> {
         if self.scheme != other.scheme {
             return self.scheme.cmp(&other.scheme);
         }
+
         match (&self.parsed_version, &other.parsed_version) {
             (ParsedVersion::Apk(a), ParsedVersion::Apk(b)) => apk::compare(a, b),
             (ParsedVersion::Composer(a, min_left), ParsedVersion::Composer(b, min_right)) => {

@@ -36,6 +36,7 @@ pub(crate) fn parse(text: &str) -> Vec<Token<'_>> {
     if text.is_empty() || text.ends_with(['.', '-']) {
         push_runs(&mut tokens, "", after_hyphen);
     }
+
     trim_null_values(&mut tokens);
     tokens
 }
@@ -47,6 +48,7 @@ fn push_runs<'a>(tokens: &mut Vec<Token<'a>>, segment: &'a str, mut after_hyphen
         let is_digit = remaining_text.chars().next().is_none_or(|c| c.is_ascii_digit());
         let run;
         (run, remaining_text) = split_while(remaining_text, |c| c.is_ascii_digit() == is_digit);
+
         let value = if is_digit {
             Value::Number(Number::new(run))
         } else {
@@ -73,7 +75,9 @@ fn parse_qualifier(text: &str, before_digit: bool) -> Value<'_> {
         ("release", RELEASE_RANK),
         ("sp", 6),
     ];
+
     const ABBREVIATIONS: [(&str, u8); 3] = [("a", 0), ("b", 1), ("m", 2)];
+
     let abbreviations = ABBREVIATIONS.iter().filter(|_| before_digit);
     let entry = QUALIFIERS.iter().chain(abbreviations).find(|(entry, _)| entry.eq_ignore_ascii_case(text));
     entry.map_or(Value::Word(CaseInsensitive(text)), |(_, rank)| Value::Qualifier(*rank))
@@ -106,6 +110,7 @@ pub(crate) fn compare(a: &[Token<'_>], b: &[Token<'_>]) -> Ordering {
             return order;
         }
     }
+
     Ordering::Equal
 }
 

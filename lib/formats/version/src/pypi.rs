@@ -65,6 +65,7 @@ pub(crate) fn parse_pep440(text: &str) -> Option<Pep440<'_>> {
     if !is_valid_local && bare_version.contains('+') {
         return None;
     }
+
     let end = release_length(version)?;
     let mut suffixes = &version[end..];
     let pre = take_labeled_number(&mut suffixes, &["alpha", "a", "beta", "b", "preview", "pre", "rc", "c"]);
@@ -74,6 +75,7 @@ pub(crate) fn parse_pep440(text: &str) -> Option<Pep440<'_>> {
     if !suffixes.is_empty() {
         return None;
     }
+
     let pre = match pre {
         Some((0 | 1, number)) => Prerelease::Alpha(number),
         Some((2 | 3, number)) => Prerelease::Beta(number),
@@ -137,6 +139,7 @@ fn legacy_sort_key(text: &str) -> Vec<String> {
                 !c.is_ascii_lowercase() && !c.is_ascii_digit() && c != '.' && c != '-'
             }),
         };
+
         match token {
             "." => {}
             digits if is_number(digits) => parts.push(format!("{digits:0>8}")),
@@ -146,6 +149,7 @@ fn legacy_sort_key(text: &str) -> Vec<String> {
             word => push_word(&mut parts, &format!("*{word}")),
         }
     }
+
     push_word(&mut parts, "*final");
     parts
 }

@@ -41,6 +41,7 @@ impl SemanticVersion {
         if !prerelease.into_iter().chain(build).all(is_identifier_list) {
             return Err(parse_error("only letters, digits, dashes and dots may follow the numbers"));
         }
+
         let mut numbers = [0; 3];
         let mut precision = 0;
         let mut has_wildcard = false;
@@ -58,6 +59,7 @@ impl SemanticVersion {
                 precision += 1;
             }
         }
+
         Ok(Self { numbers, prerelease: prerelease.unwrap_or_default().to_owned(), precision })
     }
 }
@@ -123,6 +125,7 @@ mod tests {
         for (tag, version) in [("v1.2", "1.2.0"), ("1", "1.0.0"), ("01.2.3-rc.1+b7", "1.2.3-rc.1")] {
             assert_eq!(tag.parse::<SemanticVersion>().unwrap().to_string(), version);
         }
+
         for invalid in [
             "",
             "latest",

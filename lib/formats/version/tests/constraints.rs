@@ -26,6 +26,7 @@ fn passes_the_masterminds_constraint_vectors() {
             }
         }
     }
+
     assert!(failures.is_empty(), "{} of {vector_count} are wrong:\n{}", failures.len(), failures.join("\n"));
     assert!(vector_count > 200, "only {vector_count} vectors");
 }

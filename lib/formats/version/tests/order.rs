@@ -168,6 +168,7 @@ fn matches_the_published_examples() {
         (Scheme::Gem, &["1.0.a.2", "1.0.b1", "1.0", "1.0.1", "1.1.a", "1.1"]),
         (Scheme::Composer, &["dev-main", "1.0-dev", "1.0-alpha3", "1.0-beta2", "1.0-RC5", "1.0", "1.0-pl1"]),
     ];
+
     for (scheme, ascending) in examples {
         for (i, lower) in ascending.iter().enumerate() {
             for higher in &ascending[i + 1..] {

@@ -32,6 +32,7 @@ fn passes_the_public_version_vectors() {
                 continue;
             };
             let lines = vectors_text.lines().filter(|line| !line.is_empty());
+
             for line in lines.filter(|line| !line.starts_with("# ") && !line.starts_with("// ")) {
                 let [left_version, operator, right_version] = line.split(' ').collect::<Vec<_>>()[..] else {
                     panic!("{file}: {line}");
@@ -42,6 +43,7 @@ fn passes_the_public_version_vectors() {
                     ">" => Ordering::Greater,
                     other => panic!("{file}: {other}"),
                 };
+
                 for scheme in schemes {
                     vector_count += 1;
                     if scheme.compare(left_version, right_version) != Ok(expected)
@@ -56,6 +58,7 @@ fn passes_the_public_version_vectors() {
             }
         }
     }
+
     assert!(failures.is_empty(), "{} of {vector_count} are wrong:\n{}", failures.len(), failures.join("\n"));
     assert!(vector_count > 10_000, "only {vector_count} vectors");
 }

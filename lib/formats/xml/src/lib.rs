@@ -74,6 +74,7 @@ fn exceeds_max_depth(document: &Document) -> bool {
             }
             continue;
         }
+
         while node.next_sibling().is_none() {
             let Some(parent) = node.parent() else { return false };
             node = parent;
@@ -109,6 +110,7 @@ pub fn replace_invalid_chars(text: &str) -> Option<String> {
         };
         sanitized_text.push_str(&following_text.replace(is_forbidden, REPLACEMENT));
     }
+
     if sanitized_text == text { None } else { Some(sanitized_text) }
 }
 

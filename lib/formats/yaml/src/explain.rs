@@ -34,6 +34,7 @@ impl DocumentKind {
                     .zip(path.split('.'))
                     .all(|(wanted, step)| wanted == "*" || wanted == step)
         };
+
         self.examples
             .lines()
             .filter_map(|line| line.split_once(' '))
@@ -59,6 +60,7 @@ impl DocumentKind {
                 hint,
             }];
         }
+
         let lacks_example = |problem: &&mut Problem| {
             problem.hint.is_none()
                 && problem.message.starts_with("expected ")

@@ -157,6 +157,7 @@ impl<'a> Field<'a> {
             return self.type_mismatch("a whole number", &self.node.value);
         };
         let number = literal.parse::<i64>().ok().and_then(|n| T::try_from(n).ok());
+
         match number.filter(|n| range.contains(n)) {
             None => {
                 let excerpt: String = literal.chars().take(40).collect();
@@ -380,6 +381,7 @@ mod tests {
             keys.required("d", |f| f.list(|f| f.integer(0..=9_u8)));
             keys.required("e", |f| f.list(|f| f.integer(0..=9_u8)));
         });
+
         let endings =
             ["one of: red", r#"write ["*.lan"]"#, r#"write ["7"]"#, "write [7]", "whole number, not text"];
         assert_eq!(messages.len(), endings.len(), "{messages:?}");
@@ -421,6 +423,7 @@ mod tests {
         for text in ["new: true", "old: true", "new: ~\nold: true"] {
             assert!(messages_for(text).is_empty(), "{text}");
         }
+
         assert_eq!(
             messages_for("new: true\nold: true"),
             ["line 2 column 6: old: is an alias of `new`: give only one of them"]

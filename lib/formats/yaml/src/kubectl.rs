@@ -48,6 +48,7 @@ pub fn parse_all(text: &str) -> Result<Vec<Document>, Vec<Problem>> {
             documents.push(Document { line: root.line, column: root.column, value });
         }
     }
+
     finish(documents, problems, syntax_problem(&tree))
 }
 
@@ -59,6 +60,7 @@ fn convert(node: &Node, problems: &Problems) -> Value {
     if let Some(text) = node.text() {
         return resolve_scalar(node, text).map_err(|message| report(node, message)).unwrap_or_default();
     }
+
     let mut fields = Map::new();
     let mut own_keys = HashSet::new();
     for (key, value) in node.entries() {
@@ -72,6 +74,7 @@ fn convert(node: &Node, problems: &Problems) -> Value {
             Some(Err(message)) => report(key, message),
         }
     }
+
     fields.into()
 }
 

@@ -28,6 +28,7 @@ pub fn parse_with_limit(text: &str, max_bytes: u64) -> Result<Node, Vec<Problem>
         let message = format!("the document is longer than {max_bytes} bytes");
         return Err(vec![problem((1, 1), "", message, None)]);
     }
+
     let tree = Tree::parse(text);
     let problems = Problems::default();
     let root = tree.documents.first().map(|document| convert(&document.root, "", &problems));
@@ -77,6 +78,7 @@ fn convert(node: &crate::syntax::Node, path: &str, problems: &Problems) -> Node 
     if node.tag.is_some() {
         report(node, path, "tags (!) are not supported", Some("quote the text if it begins with `!`"));
     }
+
     refuse_pasted(node, path, problems);
 
     let value = match &node.value {
@@ -103,6 +105,7 @@ fn convert(node: &crate::syntax::Node, path: &str, problems: &Problems) -> Node 
                 }
                 entries.push(Entry { key: name.to_owned(), line: key.line, column: key.column, node });
             }
+
             Value::Map(entries)
         }
     };
@@ -144,6 +147,7 @@ pub(crate) fn syntax_problem(tree: &Tree) -> Option<Problem> {
             path = format!("{path}[{}]", earlier.len());
         }
     }
+
     Some(Problem { path, ..error.into() })
 }
 

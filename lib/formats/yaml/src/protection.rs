@@ -98,6 +98,7 @@ fn collect_entries<'a>(node: &'a Node, path: &str, pattern: &[&str], found: &mut
     } else {
         after
     };
+
     let is_wildcard = segment.starts_with('*');
     match &node.value {
         Value::Map(entries) => {

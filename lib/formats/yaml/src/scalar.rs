@@ -22,6 +22,7 @@ fn is_number(text: &str) -> bool {
     if let Some(digits) = text.strip_prefix("0o") {
         return is_digits_in(digits, 8);
     }
+
     let unsigned_text = text.trim_prefix(['-', '+']);
     if matches!(unsigned_text, ".inf" | ".Inf" | ".INF") || matches!(text, ".nan" | ".NaN" | ".NAN") {
         return true;

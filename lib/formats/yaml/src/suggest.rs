@@ -4,10 +4,12 @@
 pub fn closest<'a>(unknown: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let normalize = |word: &str| word.to_ascii_lowercase().replace(['-', ' '], "_");
     let normalized_word = normalize(unknown);
+
     // A word this long cannot be close to a candidate, so skip the computation.
     if normalized_word.chars().count() > 40 {
         return None;
     }
+
     let distance_if_close = |word: &&str| {
         let distance = strsim::osa_distance(&normalized_word, &normalize(word));
         if distance <= 1 + word.len() / 4 { Some(distance) } else { None }

@@ -105,6 +105,7 @@ impl Node {
             node = next_node;
             position = next_position;
         }
+
         position
     }
 }

@@ -37,6 +37,7 @@ fn check_invariants(text: &str) -> Result<(), TestCaseError> {
             }
         }
     }
+
     Ok(())
 }
 
@@ -143,6 +144,7 @@ fn parses_large_repetitive_documents() {
         "*a\n",
         "\u{feff}",
     ];
+
     for fragment in cases {
         let large_document = fragment.repeat(size / fragment.len());
         let problems = yaml::parse(&large_document).err();

@@ -63,6 +63,7 @@ impl Batch {
         if (bytes, crc32) == (self.bytes, self.crc32) {
             return Ok(());
         }
+
         let path = batch_path(state_path, self.number);
         Err(Error::InvalidState(format!(
             "{} is not what was written: {bytes} of {} bytes",
@@ -110,6 +111,7 @@ fn size_and_checksum(mut rows: impl Read) -> io::Result<(u64, u32)> {
     let mut crc = crc32fast::Hasher::new();
     let mut bytes = 0;
     let mut buffer = vec![0; 256 << 10];
+
     loop {
         match rows.read(&mut buffer)? {
             0 => return Ok((bytes, crc.finalize())),
@@ -138,6 +140,7 @@ pub(crate) fn find_orphans(state_path: &Path, listed_batches: &[Batch]) -> io::R
             fs::remove_file(entry.path())?;
         }
     }
+
     Ok(orphans)
 }
 

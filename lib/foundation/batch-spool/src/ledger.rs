@@ -80,12 +80,14 @@ impl Ledger {
             open_batch: None,
             loss: None,
         });
+
         // The last run ended with a batch still open: its durable part becomes a sealed batch.
         if let Some(batch) = ledger.open_batch.take() {
             batch.truncate(state_path)?;
             ledger.next_number = batch.number + 1;
             ledger.batches.push(batch);
         }
+
         if let Some(extra_index) = ledger
             .first_unacked
             .iter()
@@ -98,6 +100,7 @@ impl Ledger {
             );
             return Err(Error::InvalidState(message));
         }
+
         // A new command gets only future batches.
         ledger.last_reached.resize(ledger.first_unacked.len(), 0);
         ledger.last_reached.resize(command_count, ledger.next_number.saturating_sub(1));
@@ -156,6 +159,7 @@ fn read_ledger(state_path: &Path) -> Result<Option<Ledger>> {
     if !state_path.exists() {
         return Ok(None);
     }
+
     let state_bytes = files::read(state_path, files::MAX_STATE_BYTES)?;
     let invalid_state =
         |error: &dyn std::fmt::Display| Error::InvalidState(format!("{}: {error}", state_path.display()));

@@ -102,8 +102,10 @@ fn find_last_pipe(text: &str) -> Result<Option<usize>, String> {
             }
             (None, _) => {}
         }
+
         previous_char = c;
     }
+
     match closers.last() {
         Some(closer) => Err(format!("a {closer} is missing")),
         None => Ok(pipe_index),
@@ -201,17 +203,20 @@ mod tests {
             "<(m | n) ",
             "$'o' ",
         ];
+
         let bash_accepts = |text: &str| {
             Command::new("bash").args(["-n", "-c", text]).output().is_ok_and(|output| output.status.success())
         };
         let mut seed = 7_u64;
         let mut split_count = 0;
+
         while split_count < 200 {
             let mut pipeline_text = String::from("a ");
             for _ in 0..8 {
                 seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
                 pipeline_text += fragments[usize::try_from(seed >> 33).unwrap() % fragments.len()];
             }
+
             if let Ok((Some(upstream), last)) = split_pipeline(&pipeline_text)
                 && bash_accepts(&pipeline_text)
             {

@@ -108,10 +108,12 @@ impl SharedState {
             ledger.batches.push(batch);
             ledger.open_batch = None;
         }
+
         ledger.write(&self.state_path, &source_state)?;
         queue.source_state = source_state;
         queue.ledger = ledger;
         self.queue_changed.notify_all();
+
         while self.buffering.is_none()
             && queue.ledger.batches.len() >= MAX_PENDING_BATCHES
             && !queue.is_stuck()
@@ -133,6 +135,7 @@ impl SharedState {
             let started_at = Instant::now();
             worker.is_unattended = self.disk.is_some() && !self.lock_queue().is_closed;
             self.lock_queue().paces[command_index].start();
+
             let delivery_result = self
                 .deliver(command_index, command, &batch, &mut worker)
                 .and_then(|has_reached| self.acknowledge(command_index, batch.number, has_reached));
@@ -141,15 +144,18 @@ impl SharedState {
             if self.disk.is_some() && (delivery_result.is_err() || started_at.elapsed() > SLOW_DELIVERY) {
                 worker.verify_below = queue.ledger.next_number + 1;
             }
+
             let Err(error) = delivery_result else {
                 queue.paces[command_index].succeed(batch.bytes);
                 // An idle worker holds no disk space.
                 worker.scratch.spare_file.take_if(|_| queue.ledger.next_number == batch.number + 1);
                 continue;
             };
+
             queue.paces[command_index].failure_count += 1;
             let failure_count = queue.paces[command_index].failure_count;
             drop(queue);
+
             let failure = CommandFailure { command: command.name().to_owned(), error };
             // A command that was terminated because of a stop request has not failed.
             let goes_on = self.shell.stop.is_requested()
@@ -171,10 +177,12 @@ impl SharedState {
         if !is_transient {
             return false;
         }
+
         let Some(report) = report else {
             return false;
         };
         report(failure);
+
         let retry_at =
             Instant::now() + process::backoff_delay(RETRY_BACKOFF.0, RETRY_BACKOFF.1, failure_count);
         let mut queue = self.lock_queue();
@@ -199,6 +207,7 @@ impl SharedState {
             // After a stop request the source closes the spool, so an idle worker need not poll.
             queue = self.queue_changed.wait(queue).unwrap_or_else(PoisonError::into_inner);
         }
+
         None
     }
 
@@ -221,9 +230,11 @@ impl SharedState {
         } else if needs_verification {
             batch.verify(&self.state_path)?;
         }
+
         let batch_id = format!("{}.{}-{}", self.lock_queue().ledger.stream, command_index + 1, batch.number);
         let mut variables = batch.variables.clone();
         variables.extend(command.variables.clone());
+
         let previous_number = self.lock_queue().ledger.last_reached[command_index];
         variables.insert(PREVIOUS_BATCH_VARIABLE.to_owned(), previous_number.to_string());
         variables.insert(self.batch_id_variable.to_owned(), batch_id);
@@ -248,6 +259,7 @@ impl SharedState {
         if has_reached {
             queue.ledger.last_reached[command_index] = number;
         }
+
         queue.ledger.first_unacked[command_index] = number + 1;
         let delivered_batches = queue.ledger.drain_acknowledged();
         let remove_delivered = || delivered_batches.iter().for_each(|batch| batch.remove(&self.state_path));
@@ -259,6 +271,7 @@ impl SharedState {
             }
             result => result?,
         }
+
         drop(queue);
         remove_delivered();
         self.queue_changed.notify_all();

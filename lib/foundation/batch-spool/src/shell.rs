@@ -86,13 +86,16 @@ impl Shell {
             }
             None => batch,
         };
+
         if rows.metadata().context("reading a batch")?.len() == 0 {
             // The upstream commands filtered out every row, so the last command is not started.
             return Ok(false);
         }
+
         let mut child = self.spawn(&pipeline.last, variables, &rows, Stdio::inherit())?;
         let status = self.wait(&mut child)?;
         check_exit(status, &rows, "it")?;
+
         // After other commands, a background process may still be reading the file.
         scratch.spare_file =
             if pipeline.can_write_to_file() && pipeline.ends_with_shipper() { Some(rows) } else { None };
@@ -112,9 +115,11 @@ impl Shell {
         let mut output =
             spare_file.map_or_else(|| tempfile::tempfile_in(&self.temp_dir), Ok).context(context)?;
         output.rewind().context(context)?;
+
         let stdout = if is_direct { output.try_clone().context(context)?.into() } else { Stdio::piped() };
         let mut child = self.spawn(script, variables, batch, stdout)?;
         let pipe = child.stdout.take();
+
         // A larger pipe saves context switches; the default size works too.
         _ = pipe.as_ref().map(|pipe| fcntl(pipe, FcntlArg::F_SETPIPE_SZ(PIPE_CAPACITY_BYTES)));
         thread::scope(|scope| {
@@ -159,6 +164,7 @@ impl Shell {
             } else {
                 (&mut fds[..], PollTimeout::NONE)
             };
+
             match poll(fds, timeout) {
                 Ok(0) => drop(signals.next().map(|signal| killpg(process_group, signal))),
                 Ok(_) if fds[0].any() == Some(true) => break,
@@ -166,6 +172,7 @@ impl Shell {
                 Err(error) => return Err(error).context(context),
             }
         }
+
         // Kill the processes that a failed shell leaves behind. This must happen before the shell is reaped,
         // after which its process group ID could be reused.
         let wait_status = rustix::process::waitid(
@@ -188,6 +195,7 @@ fn check_exit(status: ExitStatus, mut rows: &File, command: &'static str) -> Res
         (Some(status), _) => return Err(Error::Status { command, status }),
         (None, signal) => return Err(Error::Signal { command, signal: signal.unwrap_or_default() }),
     }
+
     // The command shares this file offset, unless it reopened /dev/stdin: then the offset stays at 0.
     let context = "looking how far a batch was read";
     let offset = rows.stream_position().context(context)?;

@@ -97,6 +97,7 @@ impl Spool {
         let mut ledger = Ledger::open(state_path, settings.commands.len())?;
         ledger.clear_orphans(state_path, is_unattended && !state_path.exists())?;
         lock.share_with_children()?;
+
         let directory =
             state_path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let shared = Arc::new(SharedState {
@@ -115,6 +116,7 @@ impl Spool {
             }),
             queue_changed: Condvar::new(),
         });
+
         let spawn_worker = |(command_index, command)| {
             let shared = Arc::clone(&shared);
             thread::spawn(move || shared.run_worker(command_index, &command))
@@ -122,6 +124,7 @@ impl Spool {
         let workers = settings.commands.into_iter().enumerate().map(spawn_worker).collect();
         let max_batch_bytes = settings.max_batch_bytes;
         let max_batch_age = settings.max_batch_age;
+
         Ok(Self {
             shared,
             workers,
@@ -149,6 +152,7 @@ impl Spool {
         if lines.is_empty() {
             return Ok(());
         }
+
         self.is_at_mark = false;
         let open_batch = match &mut self.open_batch {
             Some(open_batch) => open_batch,
@@ -182,6 +186,7 @@ impl Spool {
         if !self.is_at_mark || !(is_full || is_old || self.is_overdue) {
             return Ok(false);
         }
+
         let is_behind = self.shared.buffering.is_some() && self.shared.lock_queue().ledger.batches.len() > 1;
         if is_full || !is_behind {
             return self.seal(state).map(|()| true);
@@ -336,11 +341,13 @@ impl Spool {
         {
             open_batch.discard();
         }
+
         self.shared.lock_queue().is_closed = true;
         self.shared.queue_changed.notify_all();
         for worker in self.workers.drain(..) {
             worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         }
+
         seal_result?;
         let mut queue = self.shared.lock_queue();
         let (pending_batches, pending_rows) = queue.ledger.pending_counts();
@@ -349,6 +356,7 @@ impl Spool {
         {
             disk.release_reserve();
         }
+
         let failures = std::mem::take(&mut queue.failures).into_iter().map(|(_, failure)| failure).collect();
         Ok(DeliverySummary { failures, pending_batches, pending_rows, loss: queue.ledger.loss })
     }
@@ -399,6 +407,7 @@ mod tests {
                 batch_id_variable: "BATCH",
                 buffering,
             };
+
             let lock = files::Lock::acquire(&self.path("state.lock"))?;
             let stop = Arc::new(StopSignal::on_signals().unwrap());
             Spool::open(&self.path("state"), &lock, json!({"at": 0}), settings, stop)
@@ -473,6 +482,7 @@ mod tests {
                 .map(String::as_str),
             &[],
         );
+
         let batch_ids = fixture.read_file("names");
         let mut batch_ids: Vec<_> = batch_ids.lines().collect();
         batch_ids.sort_unstable();
@@ -512,6 +522,7 @@ mod tests {
         spool.write(b"whole\n", 1).unwrap();
         assert!(!spool.mark(&json!({"at": 1})).unwrap());
         spool.write(b"half of a transaction\n", 1).unwrap();
+
         let summary = spool.finish(&json!({"at": 2})).unwrap();
         assert_eq!(
             (summary.pending_batches, fixture.read_file("out"), fixture.read_file("state")),
@@ -534,8 +545,10 @@ mod tests {
             spool.write(row.as_bytes(), 1).unwrap();
             spool.mark_durable(&json!({"at": index})).unwrap();
         }
+
         spool.write(b"never acknowledged\n", 1).unwrap();
         spool.open_batch.as_mut().unwrap().sync().unwrap();
+
         // Simulate a kill: skip all finishing and cleanup.
         let state = fixture.read_file("state");
         std::mem::forget(spool);
@@ -551,9 +564,11 @@ mod tests {
         let fixture = Fixture::new();
         let summary = fixture.run(&["false"], &[LONG_ROWS[0]; MAX_PENDING_BATCHES]);
         assert_eq!(summary.pending_batches, MAX_PENDING_BATCHES);
+
         let spool = fixture.open_spool(&["cat >>@/out"]).unwrap();
         assert!(spool.is_open(), "the source would end before it has begun");
         assert_eq!(spool.finish(&json!({"at": 0})).unwrap().pending_batches, 0);
+
         let mut spool = fixture.open_spool(&["false"]).unwrap();
         spool.write(b"a row that nobody takes\n", 1).unwrap();
         spool.seal(&json!({"at": 1})).unwrap();
@@ -571,6 +586,7 @@ mod tests {
             fixture.open_with(&["( test -e @/up || exit 3; cat >>@/out )"], Some(buffering)).unwrap();
         spool.max_batch_bytes = 1000;
         spool.max_batch_age = Duration::ZERO;
+
         let mut written = String::new();
         while spool.has_capacity() {
             let row = format!("{:03}\n", written.len());
@@ -578,6 +594,7 @@ mod tests {
             assert!(spool.mark(&json!({})).unwrap() && spool.is_open());
             written += &row;
         }
+
         assert_eq!(pending_counts(&fixture.path("state")).unwrap(), (3, 100));
         fs::write(fixture.path("up"), "").unwrap();
         while spool.pending_bytes() > 0 {

@@ -205,6 +205,7 @@ mod tests {
                 Some(&self.0)
             }
         }
+
         assert_eq!(format_chain(&Outer(io::Error::other("inner"))), "outer: inner");
     }
 }

@@ -61,6 +61,7 @@ impl Fault for serde_json::Error {
 impl Fault for std::io::Error {
     fn kind(&self) -> FaultKind {
         use std::io::ErrorKind as E;
+
         match self.kind() {
             E::NotFound
             | E::PermissionDenied

@@ -53,6 +53,7 @@ impl Snapshot {
             Ok(metadata) if !metadata.is_file() => return Err(Error::NotAFile(path.to_owned())),
             Ok(_) => {}
         }
+
         let Attributes { mode, owner } = Attributes::from_path(path)?;
         Ok(Some(Self { content: files::read(path, MAX_FILE_BYTES)?, mode, owner, is_link: false }))
     }
@@ -138,6 +139,7 @@ fn diff(path: &Path, before: Option<&Snapshot>, after: Option<&Snapshot>) -> Opt
             );
         }
     }
+
     let label = |prefix, snapshot: Option<_>| match snapshot {
         Some(_) => format!("{prefix}{}", path.display()),
         None => "/dev/null".to_owned(),

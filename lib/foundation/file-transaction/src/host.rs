@@ -27,6 +27,7 @@ impl HostIdentity {
                 .find(|line| !line.is_empty() && !line.starts_with('#'))
                 .map(str::to_owned)
         };
+
         // systemd writes this word into an image that has not booted yet (machine-id(5)).
         let machine_id = first_line("/etc/machine-id").filter(|id| id != "uninitialized");
         Self { machine_id, hostname: first_line("/etc/hostname") }
@@ -81,11 +82,13 @@ mod tests {
                 fs::write(etc.join(name), text).unwrap();
             }
         };
+
         fs::create_dir(&etc).unwrap();
         write_etc_files(before);
         let tree = FileTree::new(root.path(), "t", "cp1");
         tree.open().unwrap().apply(&tree.plan(&[DesiredEntry::file("/f", "a", 0o644)]).unwrap(), 5).unwrap();
         write_etc_files(after);
+
         let tree = explicit_host.map_or(tree, |host| FileTree::new(root.path(), "t", host).explicit_target());
         let undo_result = tree.open().unwrap().undo(None);
         assert!(matches!(undo_result, Ok(Some(_)) | Err(Error::OtherHost(_))), "{undo_result:?}");

@@ -81,6 +81,7 @@ impl Journal {
                 }
             }
         }
+
         let files = plan.files.iter().map(|file| FileEntry {
             path: file.path.clone(),
             before: file.before.as_ref().map(Snapshot::fingerprint),
@@ -88,6 +89,7 @@ impl Journal {
             is_secret: file.is_secret,
             no_follow: file.no_follow,
         });
+
         let settings = plan.settings.iter().map(|setting| SettingEntry {
             name: setting.name.clone(),
             before: setting.before.clone(),

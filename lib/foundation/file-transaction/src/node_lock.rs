@@ -29,12 +29,14 @@ impl NodeLock {
     /// Fails with status 3 if another process still holds it at the deadline, or after a termination signal.
     pub fn acquire(root: &Path, deadline: Instant) -> Result<Self> {
         const CONTEXT: &str = "waiting for another change of this node";
+
         let directory = lock_directory(root);
         fs::create_dir_all(&directory).context(format!("creating {}", directory.display()))?;
         let path = directory.join("lock");
         if is_held_by_this_process(&path) {
             return Ok(Self { _own_lock: None, _inhibitor: ShutdownInhibitor::acquire() });
         }
+
         let lock = match Lock::acquire(&path) {
             Err(files::Error::Locked { .. }) => {
                 let stop = StopSignal::on_signals().unavailable("catching signals")?;

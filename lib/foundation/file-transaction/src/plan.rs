@@ -91,8 +91,10 @@ impl FileTree {
             if !seen_paths.insert(resolved_path.clone()) {
                 return Err(Error::DuplicatePath(entry.path.clone()));
             }
+
             plan.files.extend(self.compare_file(entry, resolved_path, snapshot)?);
         }
+
         Ok(plan)
     }
 
@@ -111,6 +113,7 @@ impl FileTree {
             }
             snapshot
         });
+
         let fingerprint = |snapshot: &Option<Snapshot>| snapshot.as_ref().map(Snapshot::fingerprint);
         if compare::is_in_sync(
             fingerprint(&current_snapshot).as_ref(),
@@ -118,6 +121,7 @@ impl FileTree {
         ) {
             return Ok(None);
         }
+
         let change = compare::file_change(
             &self.target,
             &file.path,
@@ -125,6 +129,7 @@ impl FileTree {
             desired_snapshot.as_ref(),
             file.is_secret,
         );
+
         let no_follow = matches!(file.kind, EntryKind::Link(_));
         Ok(Some(PlannedFile {
             path: file.path.clone(),

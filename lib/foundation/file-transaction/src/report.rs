@@ -97,6 +97,7 @@ impl InspectionReport {
             why: message,
             ..Finding::default()
         };
+
         let index = self.findings.len();
         self.findings.push(ReportedFinding { finding, is_fixable });
         &mut self.findings[index].finding

@@ -39,6 +39,7 @@ impl TreeWriter {
                 fs::remove_dir_all(&directory).map_err(io_error(&directory))?;
                 continue;
             };
+
             match journal.state {
                 JournalState::Done | JournalState::Undone | JournalState::RolledBack => {}
                 JournalState::Unconfirmed if self.is_guarded(id) => return Err(Error::Unconfirmed(id)),
@@ -50,6 +51,7 @@ impl TreeWriter {
                 }
             }
         }
+
         let scratch_dir = self.directory.join("scratch");
         match fs::remove_dir_all(&scratch_dir) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error(&scratch_dir)(error).into()),
@@ -82,6 +84,7 @@ impl TreeWriter {
         if journal.state != JournalState::Done {
             return Ok(None);
         }
+
         crate::host::verify_same_host(&journal, &self.tree)?;
         let mut conflicts = Vec::new();
         for entry in &journal.files {
@@ -93,6 +96,7 @@ impl TreeWriter {
                 conflicts.push(entry.path.clone());
             }
         }
+
         for setting in &journal.settings {
             let current_value = self.tree.access_live(&setting.name, |live| live.read(&setting.name))?;
             if current_value.is_some() && current_value != setting.after && current_value != setting.before {
@@ -102,10 +106,12 @@ impl TreeWriter {
         if !conflicts.is_empty() {
             return Err(Error::ChangedSince(conflicts));
         }
+
         // Verify all backups before touching anything: a half-done undo would block every later change.
         for (index, entry) in journal.files.iter().enumerate() {
             entry.read_backup(index, &directory)?;
         }
+
         journal.store(&directory, JournalState::Undoing)?;
         self.revert(id, journal, JournalState::Undone).map(Some)
     }
@@ -119,9 +125,11 @@ impl TreeWriter {
             changes: Vec::new(),
             conflicts: Vec::new(),
         };
+
         for entry in &journal.files {
             self.remove_temp_files(entry, journal.pid)?;
         }
+
         // Record this process's ID, which its temporary files carry. A full disk must not prevent the revert.
         let _ = journal.store(&directory, journal.state);
         for (index, entry) in journal.files.iter().enumerate().rev() {
@@ -134,10 +142,12 @@ impl TreeWriter {
                 reverted_change.conflicts.push(entry.path.clone());
                 continue;
             }
+
             let backup = entry.read_backup(index, &directory)?;
             write_snapshot(&entry.resolve(&self.tree)?, backup.as_ref())?;
             let target = &journal.target;
             let path = &entry.path;
+
             reverted_change.changes.push(compare::file_change(
                 target,
                 path,
@@ -146,14 +156,17 @@ impl TreeWriter {
                 entry.is_secret,
             ));
         }
+
         for path in journal.directories.iter().rev() {
             // The directory stays if another program has put files in it.
             let _ = fs::remove_dir(self.tree.resolve(path)?);
         }
+
         self.tree.reload(&reverted_change.paths)?;
         for setting in journal.settings.iter().rev() {
             reverted_change.changes.extend(self.revert_setting(&journal.target, setting)?);
         }
+
         journal.store(&directory, final_state)?;
         Ok(reverted_change)
     }
@@ -166,6 +179,7 @@ impl TreeWriter {
         if current_value != *after || current_value == *before {
             return Ok(None);
         }
+
         self.write_setting(name, before.as_deref())?;
         // Read the value back, since restoring may have no effect: a swap file may have been deleted.
         let restored_value = self.tree.access_live(name, |live| live.read(name))?;
@@ -188,6 +202,7 @@ impl TreeWriter {
                 files::remove(&sibling.path())?;
             }
         }
+
         Ok(())
     }
 

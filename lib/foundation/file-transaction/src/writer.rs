@@ -82,6 +82,7 @@ impl TreeWriter {
         if write_result.is_err() {
             let _ = fs::remove_dir_all(&directory);
         }
+
         write_result.map(|()| id)
     }
 
@@ -111,12 +112,14 @@ impl TreeWriter {
                 _ => files::sync_directory(&resolved_path)?,
             }
         }
+
         for file in &plan.files {
             if Snapshot::read(&file.resolved_path)? != file.before {
                 return Err(Error::ChangedSince(vec![file.path.clone()]));
             }
             write_snapshot(&file.resolved_path, file.after.as_ref())?;
         }
+
         let paths: Vec<PathBuf> = plan.files.iter().map(|file| file.path.clone()).collect();
         self.tree.reload(&paths)?;
         for setting in &plan.settings {

@@ -40,6 +40,7 @@ fn read_files(root: &Path) -> BTreeMap<OsString, (u32, String)> {
             }
         }
     }
+
     files
 }
 
@@ -71,10 +72,12 @@ fn assert_recovers(root: &Path, old_files: &BTreeMap<OsString, (u32, String)>, s
         let is_complete = old_files.get(&name) == Some(&state) || new_files.get(&name) == Some(&state);
         assert!(is_complete || is_temporary, "{scenario}: {} is neither old nor new", name.display());
     }
+
     let mut writer = tree(root).open().unwrap();
     for reverted in writer.recover().unwrap() {
         assert!(reverted.conflicts.is_empty(), "{scenario}: {reverted:?}");
     }
+
     let recovered_files = read_files(root);
     assert!(
         recovered_files == *old_files || recovered_files == new_files,
@@ -122,9 +125,11 @@ fn recovers_from_a_kill_at_any_system_call() {
     if !test_support::can_strace() {
         return;
     }
+
     let baseline_dir = tempfile::tempdir().unwrap();
     create_old_tree(baseline_dir.path());
     assert!(strace(baseline_dir.path(), &[]).success());
+
     let trace = fs::read_to_string(baseline_dir.path().join("trace")).unwrap();
     let mut kills = 0;
     for call in TRACED_SYSCALLS.split(',') {
@@ -141,6 +146,7 @@ fn recovers_from_a_kill_at_any_system_call() {
             assert_recovers(dir.path(), &old_files, &format!("{call} {number}"));
         }
     }
+
     assert!(kills > 40, "only {kills} runs were killed");
 }
 
@@ -152,6 +158,7 @@ fn recovers_from_a_full_disk() {
     if !mount_output.is_ok_and(|output| output.status.success()) {
         return test_support::skip("mounting a small tmpfs needs root");
     }
+
     let mut failed_runs = 0;
     let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
         for free_pages in 0..20 {
@@ -160,17 +167,20 @@ fn recovers_from_a_full_disk() {
             let old_files = create_old_tree(&root);
             let filler = dir.path().join("filler");
             fill_disk(&filler, free_pages);
+
             let apply_result = apply(&root);
             if let Err(error) = &apply_result {
                 use fault::{Fault, FaultKind};
                 assert_eq!(error.kind(), FaultKind::Unavailable, "{error}");
                 failed_runs += 1;
             }
+
             fs::remove_file(&filler).unwrap();
             assert_recovers(&root, &old_files, &format!("{free_pages} free pages"));
             fs::remove_dir_all(&root).unwrap();
         }
     }));
+
     assert!(Command::new("umount").arg(dir.path()).status().unwrap().success());
     outcome.unwrap();
     assert!((5..20).contains(&failed_runs), "{failed_runs} of 20 found the disk full");

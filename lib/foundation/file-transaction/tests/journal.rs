@@ -59,6 +59,7 @@ fn undo_restores_content_and_mode_and_removes_created_paths() {
     fixture.apply(&desired_entries());
     assert_eq!((fixture.read_file("etc/a").as_str(), file_mode(&fixture.path("etc/a"))), ("new\n", 0o600));
     assert_eq!(fixture.read_file("etc/deep/er/b"), "b\n");
+
     let reverted_change = fixture.tree.open().unwrap().undo(None).unwrap().unwrap();
     assert_eq!(
         (reverted_change.id, reverted_change.changes.len(), reverted_change.conflicts.len()),
@@ -81,6 +82,7 @@ fn second_apply_writes_nothing() {
         inode_and_times("etc/deep/er/b"),
         inode_and_times("var/lib/bareplane/undo/test"),
     );
+
     assert_eq!(fixture.apply(&desired_entries()), None);
     assert_eq!(
         (
@@ -166,6 +168,7 @@ fn rolls_back_an_unconfirmed_change_once_its_guard_is_dropped() {
     writer.install(id, &plan).unwrap();
     writer.mark_unconfirmed(id).unwrap();
     assert!(matches!(writer.recover(), Err(Error::Unconfirmed(1))));
+
     assert_eq!(writer.unconfirmed_change_id().unwrap(), Some(1));
     drop(guard);
     assert_eq!(writer.recover().unwrap()[0].changes.len(), 2);
@@ -179,6 +182,7 @@ fn recovery_removes_temp_files_of_an_interrupted_recovery() {
     let mut writer = fixture.tree.open().unwrap();
     let id = writer.begin(&plan).unwrap();
     writer.install(id, &plan).unwrap();
+
     // Attribute the change to another process, and make this process's recovery fail at a damaged backup.
     let journal = writer.journal_path(id).join("journal.json");
     let backup = writer.journal_path(id).join("0.before");
@@ -188,6 +192,7 @@ fn recovery_removes_temp_files_of_an_interrupted_recovery() {
     fs::write(&backup, "o").unwrap();
     assert!(matches!(writer.recover(), Err(Error::CorruptJournal { .. })));
     fs::write(&backup, "old\n").unwrap();
+
     fs::write(fixture.path(&format!("etc/.a.{own_pid}-0.tmp")), "ol").unwrap();
     writer.recover().unwrap();
     assert_eq!(fixture.read_file("etc/a"), "old\n");

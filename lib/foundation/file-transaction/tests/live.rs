@@ -31,6 +31,7 @@ impl LiveSettings for FakeHost {
         if self.ignored_setting.get() == Some(name) {
             return Ok(());
         }
+
         self.operations.borrow_mut().push(format!("{name}={}", value.unwrap_or("-")));
         let mut values = self.values.borrow_mut();
         match value {
@@ -76,6 +77,7 @@ fn writes_files_then_reloads_then_writes_settings() {
     assert_eq!(tree.plan(&desired_entries()).unwrap().changes().count(), 4);
     apply(&tree, &desired_entries()).unwrap();
     assert_eq!(*host.operations.borrow(), ["settle 2", "forward=1", "swap /f=-"]);
+
     let mask_link = dir.path().join("etc/systemd/system/swap.target");
     assert_eq!(fs::read_link(&mask_link).unwrap(), Path::new("/dev/null"));
     assert!(tree.plan(&desired_entries()).unwrap().is_empty(), "the second plan is empty");
@@ -127,6 +129,7 @@ fn recovery_rolls_back_partly_written_settings() {
     writer.install(id, &plan).unwrap();
     host.values.borrow_mut().insert("swap /f".into(), "on".into());
     drop(writer);
+
     let reverted_changes = tree.open().unwrap().recover().unwrap();
     assert_eq!(reverted_changes.len(), 1);
     assert_eq!(host.values.borrow()["forward"], "0");

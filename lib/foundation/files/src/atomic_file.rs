@@ -50,10 +50,12 @@ impl AtomicFile {
             .open(&temporary_path)
             .with_path(path)?;
         let atomic_file = Self { file, temporary_path, target: path.to_owned(), is_committed: false };
+
         // Set the owner before the mode: changing the owner clears the set-ID bits.
         if let Some((uid, gid)) = attributes.owner {
             fchown(&atomic_file.file, Some(uid), Some(gid)).with_path(path)?;
         }
+
         atomic_file.file.set_permissions(Permissions::from_mode(attributes.mode)).with_path(path)?;
         Ok(atomic_file)
     }
@@ -125,6 +127,7 @@ fn remove_stale_drafts(path: &Path, prefix: &str) -> io::Result<()> {
             let _ = fs::remove_file(entry.path());
         }
     }
+
     Ok(())
 }
 
@@ -160,6 +163,7 @@ mod tests {
         assert_eq!(file_names(dir.path()).len(), 0);
         fs::write(dir.path().join(".f.1-0.draft"), "half").unwrap();
         fs::write(dir.path().join(".g.1-0.draft"), "of another").unwrap();
+
         let mut open_draft = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();
         open_draft.write_all(b"x").unwrap();
         let second_draft = AtomicFile::create(&path, &Attributes::mode(0o644)).unwrap();

@@ -20,6 +20,7 @@ pub fn resolve_in_root(root: &Path, path: &Path) -> Result<PathBuf> {
             resolved_path.pop();
             continue;
         }
+
         let candidate_path = root.join(&resolved_path).join(&component);
         match fs::symlink_metadata(&candidate_path) {
             Ok(metadata) if metadata.is_symlink() => {
@@ -38,6 +39,7 @@ pub fn resolve_in_root(root: &Path, path: &Path) -> Result<PathBuf> {
             Err(error) => return Err(error).with_path(&candidate_path),
         }
     }
+
     Ok(root.join(resolved_path))
 }
 

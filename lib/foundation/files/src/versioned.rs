@@ -70,6 +70,7 @@ mod tests {
         for text in [r#"{"rows":7}"#, r#"{"rows":7,"version":2}"#, "no JSON"] {
             assert_eq!(write_and_read(text).as_deref(), Ok(text.as_bytes()));
         }
+
         let error = write_and_read(r#"{"rows":{"of":"another kind"},"version":3}"#).unwrap_err();
         assert!(
             error.ends_with("written by a newer release (version 3; this one supports up to 2)"),

@@ -80,6 +80,7 @@ fn yields_the_same_records_for_every_encoding_and_layout() {
         ),
         ("line ends of old", SAMPLE_JSON_LINES.replace('\n', "\r").into_bytes()),
     ];
+
     for (name, input) in variants {
         for chunk_size in [1, 2, 3, 7, 1000, usize::MAX] {
             let output = read_records(&input, chunk_size)
@@ -107,6 +108,7 @@ fn invalid_records_stay_invalid() {
         let lines = read_records(invalid_json.as_bytes(), 3).unwrap();
         assert!(lines.lines().all(|line| serde_json::from_str::<Value>(line).is_err()), "{lines}");
     }
+
     // Invalid lines pass through for the consumer to reject, because valid ones may follow.
     for lines in [
         "no\n{\"a\":1}\n",
@@ -156,6 +158,7 @@ fn reports_truncated_and_corrupt_input() {
             assert_eq!(error, format!("the {name} file is cut off"), "{length}");
         }
     }
+
     let mut damaged_gzip = gzip(SAMPLE_JSON_LINES.as_bytes());
     let middle = damaged_gzip.len() / 2;
     damaged_gzip[middle] ^= 0xff;
@@ -184,6 +187,7 @@ fn only_plain_lines_are_resumable() {
             .map_err(|error| error.kind())
     };
     assert_eq!(read_resumable(SAMPLE_JSON_LINES.as_bytes(), 0), Ok(SAMPLE_JSON_LINES.as_bytes().to_vec()));
+
     assert_eq!(
         read_resumable(b"a,b\n1,2\n", 9),
         Ok(b"a,b\n1,2\n".to_vec()),

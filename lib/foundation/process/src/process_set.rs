@@ -132,6 +132,7 @@ impl<K> ProcessSet<K> {
                 .stdin(if spec.input.is_empty() { Stdio::null() } else { Stdio::piped() })
                 .stdout(Stdio::piped())
                 .stderr(Stdio::piped());
+
             let mut child = spawn_group(&mut spec.command, stop)?;
             let stdin = child.stdin.take();
             let stdout = child.stdout.take();
@@ -148,6 +149,7 @@ impl<K> ProcessSet<K> {
                 }
                 Ok(pidfd_open(rustix::process::Pid::from_child(&child), PidfdFlags::empty())?)
             };
+
             let pidfd = match prepare_polling() {
                 Ok(pidfd) => pidfd,
                 Err(error) => {
@@ -156,6 +158,7 @@ impl<K> ProcessSet<K> {
                     return Err(error);
                 }
             };
+
             Ok(RunningProcess {
                 key,
                 child,
@@ -198,10 +201,12 @@ impl<K> ProcessSet<K> {
                     None => index += 1,
                 }
             }
+
             let is_due = until.is_some_and(|until| now >= until);
             if !finished_outcomes.is_empty() || self.processes.is_empty() || is_due || stop.is_requested() {
                 return finished_outcomes;
             }
+
             let deadlines = self.processes.iter().map(|process| process.deadline).chain(until);
             self.wait_for_events(
                 stop,
@@ -218,12 +223,14 @@ impl<K> ProcessSet<K> {
         for process in &self.processes {
             let _ = killpg(process_group(&process.child), Signal::SIGTERM);
         }
+
         let deadline = Instant::now() + grace;
         let has_exited =
             |process: &mut RunningProcess<K>| matches!(process.child.try_wait(), Ok(Some(_)) | Err(_));
         while !self.processes.iter_mut().all(has_exited) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(10));
         }
+
         let processes = std::mem::take(&mut self.processes);
         processes
             .into_iter()
@@ -245,6 +252,7 @@ impl<K> ProcessSet<K> {
             ];
             fds.extend(sources.into_iter().flatten().map(|pipe| PollFd::new(pipe, PollFlags::POLLIN)));
         }
+
         // Round up, or the last millisecond would be a busy loop.
         let timeout =
             PollTimeout::try_from(timeout.as_millis().saturating_add(1)).unwrap_or(PollTimeout::MAX);
@@ -277,6 +285,7 @@ impl<K> RunningProcess<K> {
                 self.stdin = None;
             }
         }
+
         let read_result = self.stdout.read_available().and_then(|()| self.stderr.read_available());
         if let Err(error) = read_result {
             self.write_error.get_or_insert(error);
@@ -322,6 +331,7 @@ impl<R: Read> OutputStream<R> {
                 }
             }
         }
+
         Ok(())
     }
 }
@@ -382,10 +392,12 @@ mod tests {
         for (key, spec) in specs.into_iter().enumerate() {
             processes.start(key, spec, &stop).unwrap();
         }
+
         let mut outcomes = Vec::new();
         while !processes.is_empty() {
             outcomes.extend(processes.wait(&stop, None));
         }
+
         outcomes.sort_by_key(|(key, _)| *key);
         outcomes.into_iter().map(|(_, outcome)| outcome).collect()
     }
@@ -400,6 +412,7 @@ mod tests {
         };
         let mut specs: Vec<_> = (0..20).map(|n| shell(&script(n), "", 90_000)).collect();
         specs.push(shell("kill -9 $$", "", 9000));
+
         let exits: Vec<_> = run_all(specs).into_iter().map(|outcome| outcome.exit).collect();
         assert!((0..20).all(|n| exits[n] == Some(ProcessExit::Code(i32::try_from(n).unwrap()))));
         assert_eq!(exits[20], Some(ProcessExit::Signal(9)));

@@ -64,6 +64,7 @@ impl<R: Read + AsFd> Read for InterruptibleReader<R> {
                 PollFd::new(self.stop.as_fd(), PollFlags::POLLIN),
             ];
             let poll_result = if self.can_block { poll(&mut fds, PollTimeout::NONE) } else { Ok(0) };
+
             match poll_result {
                 _ if self.stop.is_requested() => {
                     return Err(io::Error::new(ErrorKind::TimedOut, self.stop.reason()));

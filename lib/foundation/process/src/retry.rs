@@ -158,6 +158,7 @@ impl<S: Deref<Target = StopSignal>> Retry<S> {
         if self.stop.as_ref().is_some_and(|stop| stop.is_requested()) {
             return Err(RetryEnd::Stopped);
         }
+
         let delay =
             retry_after.unwrap_or_else(|| backoff_delay(self.initial_delay, self.max_delay, self.failures));
         let has_time = match self.remaining_time() {

@@ -104,6 +104,7 @@ pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Err
         .stdin(if options.input.is_empty() { Stdio::null() } else { Stdio::piped() })
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
+
     let deferred_termination = DeferredTermination::begin().map_err(error)?;
     let mut child = spawn_detached(command).map_err(error)?;
     if let Some(mut stdin) = child.stdin.take() {
@@ -111,14 +112,17 @@ pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Err
         // A program is free not to read its input.
         thread::spawn(move || stdin.write_all(&input));
     }
+
     let stdout = spawn_reader(child.stdout.take(), options.max_output_bytes);
     let stderr = spawn_reader(child.stderr.take(), options.max_output_bytes);
     let exit = wait_with_timeout(&mut child, started_at, options).map_err(error)?;
     drop(deferred_termination);
+
     // A grandchild that left the group may hold the pipes open: do not wait for it.
     let deadline = Instant::now() + Duration::from_millis(200);
     let (stdout, is_stdout_truncated) = collect_output(&stdout, options.max_output_bytes, deadline);
     let (stderr, is_stderr_truncated) = collect_output(&stderr, options.max_output_bytes, deadline);
+
     Ok(RunOutput {
         exit,
         stdout,
@@ -143,12 +147,14 @@ fn wait_with_timeout(
             kill_group(child);
             return Ok(ProcessExit::TimedOut);
         }
+
         let signal = termination::pending_signal().and_then(|number| Signal::try_from(number).ok());
         let signal = signal.or(shutdown::is_overdue().then_some(Signal::SIGTERM));
         if signal != forwarded_signal && !options.must_finish {
             let _ = killpg(process_group(child), signal);
             forwarded_signal = signal;
         }
+
         thread::sleep(delay.min(options.timeout.saturating_sub(started_at.elapsed())));
         delay = (delay * 2).min(Duration::from_millis(10));
     }
@@ -190,6 +196,7 @@ fn spawn_reader(stream: Option<impl Read + Send + 'static>, max_bytes: usize) ->
         let Some(mut stream) = stream else { return };
         let mut remaining_bytes = max_bytes.saturating_add(1);
         let mut buffer = vec![0; 64 << 10];
+
         loop {
             match stream.read(&mut buffer) {
                 Ok(count @ 1..) => {

@@ -68,10 +68,12 @@ pub(crate) fn start_watchdog(signals: &[i32]) -> io::Result<()> {
     if HAS_WATCHDOG.swap(true, Ordering::SeqCst) {
         return Ok(());
     }
+
     let (mut reader, writer) = io::pipe()?;
     for &signal in signals {
         low_level::pipe::register(signal, writer.try_clone()?)?;
     }
+
     thread::Builder::new().name("shutdown".to_owned()).spawn(move || {
         if reader.read_exact(&mut [0]).is_ok() {
             wait_for_limit();

@@ -43,6 +43,7 @@ impl InterruptibleSocket<TcpStream> {
         let (sender, receiver) = mpsc::channel();
         let host = host.to_owned();
         thread::Builder::new().spawn(move || sender.send(connect_first(&host, port)))?;
+
         let mut stop_seen_at = None;
         let socket = loop {
             if let Ok(result) = receiver.recv_timeout(STOP_POLL_INTERVAL) {

@@ -45,6 +45,7 @@ impl Handlers {
                 flag::register_conditional_default(signal, condition)?;
             }
         }
+
         Ok(handlers)
     }
 
@@ -148,10 +149,12 @@ pub(crate) mod tests {
     #[expect(clippy::exit, reason = "the copy must not go on to the assertions about itself")]
     pub(crate) fn in_own_process(launcher: &str, scenario: fn()) -> (ExitStatus, String) {
         const MARKER: &str = "IS_TEST_SCENARIO";
+
         if env::var_os(MARKER).is_some() {
             scenario();
             std::process::exit(0);
         }
+
         let directory = tempfile::tempdir().unwrap();
         let status = Command::new(launcher)
             .arg(env::current_exe().unwrap())

@@ -76,6 +76,7 @@ impl<W: AsFd> InterruptibleWriter<W> {
         let mut unread_bytes = u64::MAX;
         let mut progress_at = Instant::now();
         let mut delay = Duration::from_micros(20);
+
         // Only a pipe can hold unread output.
         while fcntl(&self.output, FcntlArg::F_GETPIPE_SZ).is_ok() {
             let queued_bytes = ioctl_fionread(&self.output)?;
@@ -86,14 +87,17 @@ impl<W: AsFd> InterruptibleWriter<W> {
             if unread_bytes == 0 || progress_at.elapsed() > READER_IDLE_TIMEOUT {
                 break;
             }
+
             let mut fds = [PollFd::new(self.output.as_fd(), PollFlags::empty())];
             if poll(&mut fds, PollTimeout::ZERO)? > 0 {
                 return Err(ErrorKind::BrokenPipe.into());
             }
+
             check_stop_grace()?;
             std::thread::sleep(delay);
             delay = (delay * 2).min(Duration::from_millis(10));
         }
+
         Ok(())
     }
 
@@ -172,6 +176,7 @@ mod tests {
             if !is_nonblocking {
                 writer.mode = OnceCell::from(WriteMode::Chunked);
             }
+
             let reader = thread::spawn(move || {
                 let mut received_bytes = Vec::new();
                 read_end.read_to_end(&mut received_bytes).map(|_| received_bytes)

@@ -37,11 +37,13 @@ impl Reject {
     pub fn new(line: u64, bytes: &[u8], row_bytes: u64) -> Self {
         let line_text = std::str::from_utf8(bytes).ok();
         let is_complete = bytes.len() as u64 == row_bytes;
+
         // A JSON null in `row` would look like an absent row.
         let row = line_text.filter(|line_text| is_complete && line_text.trim() != "null");
         let row = row
             .and_then(|line_text| serde_json::from_str::<&RawValue>(line_text).ok())
             .map(ToOwned::to_owned);
+
         Self {
             line,
             field: None,
@@ -102,6 +104,7 @@ mod tests {
         );
         assert_eq!(record(b"\xff", 1)["row_b64"], "/w==");
         assert_eq!(record(b"x", 1)["row_text"], "x");
+
         assert_eq!(record(b"null", 4)["row_text"], "null");
         let truncated_record = record(b"1", 2_000_000);
         assert_eq!(

@@ -27,6 +27,7 @@ fn main() -> io::Result<()> {
         }
         round_micros.push(started_at.elapsed().as_micros());
     }
+
     round_micros.sort_unstable();
     writeln!(io::stdout(), "{} packages, {hits} hits: {} µs", packages.len(), round_micros[50])
 }

@@ -53,6 +53,7 @@ impl Advisory {
         {
             return Err(reason.clone().into());
         }
+
         self.affected.sort();
         self.affected.dedup();
         Ok(())
@@ -119,6 +120,7 @@ impl AffectedPackage {
                 scheme.parse(version).map_err(with_package_name)?;
             }
         }
+
         let mut uncovered_versions = Vec::new();
         for version in &*versions {
             // A listed version that cannot be parsed, such as a nightly build, is in no range.
@@ -129,6 +131,7 @@ impl AffectedPackage {
                 uncovered_versions.push(version.clone());
             }
         }
+
         uncovered_versions.sort();
         uncovered_versions.dedup();
         *versions = uncovered_versions;

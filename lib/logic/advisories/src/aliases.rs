@@ -47,12 +47,14 @@ impl<'a> AliasIndex<'a> {
                 }
             }
         }
+
         index.cves.retain(|_, cves| {
             cves.sort_unstable();
             cves.dedup();
             !cves.is_empty()
         });
         index.cves.shrink_to_fit();
+
         for ids in without_cve.iter().filter(|ids| !ids.iter().any(|name| index.cves.contains_key(name))) {
             let roots: Vec<_> = ids.iter().map(|name| root(&index.parents, name)).collect();
             if let Some(&first) = roots.iter().min_by_key(|root| (is_package_specific(root), **root)) {

@@ -129,15 +129,18 @@ impl Builder {
             feed.advisories.sort_unstable_by(|a, b| a.sort_key().cmp(&b.sort_key()));
             feed.info.records = feed.advisories.len() as u64;
         }
+
         let aliases = AliasIndex::new(self.advisories().map(PackedAdvisory::ids));
         let mut index =
             Index { aliases, inferred_streams: infer_streams(self.advisories()), ..Index::default() };
         let vulnerabilities = self.encode_vulnerabilities(&mut index);
+
         for (feed_index, feed) in self.feeds.iter().enumerate() {
             for advisory in &feed.advisories {
                 index.add_packages(advisory, feed_index);
             }
         }
+
         index.mentions.extend(index.sources.keys().map(|key| (key.clone(), Vec::new())));
         let bucket_count = index.mentions.len().max(1) as u64;
         let mut body = self.encode_hash_table(&mut index, bucket_count);
@@ -148,9 +151,11 @@ impl Builder {
             bucket_count,
             vulnerabilities_offset: body.len() as u64,
         };
+
         body.extend(vulnerabilities);
         let mut header_bytes = Vec::new();
         header.write(&mut header_bytes);
+
         let counts = index.advisories_by_ecosystem.into_iter();
         BuiltDatabase {
             bytes: store::assemble(&header_bytes, body),
@@ -172,6 +177,7 @@ impl Builder {
                 groups.entry(id).or_default().push(advisory);
             }
         }
+
         let mut records = Vec::new();
         index.extents.reserve(groups.len());
         for (id, members) in groups {
@@ -196,6 +202,7 @@ impl Builder {
             Some(vector) if severity == Severity::Unknown => (Some(vector.as_str()), cvss_severity(vector)),
             _ => (cvss, severity),
         };
+
         let is_malware = members.iter().any(|advisory| advisory.is_malware);
         let published_times = members.iter().map(|advisory| advisory.published);
         Vulnerability {
@@ -238,6 +245,7 @@ impl Builder {
                 }
             }
         }
+
         table
     }
 
@@ -252,6 +260,7 @@ impl Builder {
             let is_authoritative = self.feeds[mention.feed_index].is_authoritative;
             index.push_entries(mention, if is_authoritative { &mut entries } else { &mut other_entries });
         }
+
         let overridden: HashSet<_> = entries.iter().map(|entry| entry.vulnerability_extent).collect();
         entries.extend(
             other_entries.into_iter().filter(|entry| !overridden.contains(&entry.vulnerability_extent)),
@@ -261,6 +270,7 @@ impl Builder {
         });
         entries
             .sort_unstable_by(|a, b| a.statement().cmp(&b.statement()).then(a.feed_index.cmp(&b.feed_index)));
+
         entries.dedup_by(|a, b| a.statement() == b.statement());
         entries.sort();
         let mut encoded_entries = Vec::new();
@@ -282,6 +292,7 @@ impl<'a> Index<'a> {
             let counts = self.dataset_counts.entry((package.kind, package.distro)).or_default();
             counts.resize(feed_index + 1, 0);
             counts[feed_index] += 1;
+
             if !package.binaries.is_empty() {
                 self.sources.entry(sources_key(package.distro, "")).or_default();
                 for binary in package.binaries.split(' ') {
@@ -295,6 +306,7 @@ impl<'a> Index<'a> {
                 mentions.push(Mention { advisory, package_offset, feed_index });
             }
         }
+
         for ecosystem in ecosystems {
             *self.advisories_by_ecosystem.entry(ecosystem).or_default() += 1;
         }
@@ -315,6 +327,7 @@ impl<'a> Index<'a> {
         {
             id = format!("{id} {stream}").into();
         }
+
         let template = PackageEntry { feed_index: mention.feed_index as u64, id, ..package.entry };
         for id in self.aliases.vulnerability_ids(&advisory.ids) {
             let position = advisory.ratings.binary_search_by_key(&id, |(cve, _)| cve);

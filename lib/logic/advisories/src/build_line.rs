@@ -30,6 +30,7 @@ impl BuildLine {
         } else {
             None
         };
+
         let source = package.source_name.as_ref().unwrap_or(&package.name);
         let has_kernel_series = [".amzn", "uek"].iter().any(|tag| package.version.contains(tag));
         Self {
@@ -67,6 +68,7 @@ impl BuildLine {
         {
             return None;
         }
+
         if !is_modular(installed) {
             let tag = minor_release_tag(installed);
             return Some(usize::from(tag.is_some() && tag == minor_release_tag(fixed)));
@@ -78,11 +80,13 @@ impl BuildLine {
                 None
             };
         }
+
         // Only one side names a stream, or none. Most streams are named after the version: php:8.3 has 8.3.x.
         let streams = self.stream.as_deref().into_iter().chain(entry.streams());
         let mut series = streams.filter_map(|stream| Some(stream.split_once(':')?.1));
         let is_other_series =
             series.any(|series| is_in_series(installed, series) != is_in_series(fixed, series));
+
         // A numbered stream that is not named after this package's version keeps its minor version.
         let own_series = self.stream.as_deref().and_then(|stream| Some(stream.split_once(':')?.1));
         let is_pinned = own_series.is_some_and(|series| {

@@ -100,6 +100,7 @@ impl Database {
         let Some((dataset, Some(feed))) = dataset_and_feed else {
             return (DataState::None, None);
         };
+
         // A rebuild ends before the release whose data it uses.
         let rebuild = distro.filter(|distro| ecosystem::rebuilt_from(distro).is_some());
         let release = rebuild.and_then(|distro| distro.split('.').next()).unwrap_or(&dataset.distro);
@@ -128,10 +129,12 @@ impl Database {
         if package.kind != PackageType::Deb {
             return Ok(None);
         }
+
         let Some(dataset) = dataset else { return Ok(None) };
         if self.read_key(&sources_key(&dataset.distro, ""))?.is_empty() {
             return Ok(None);
         }
+
         let list = self.read_key(&sources_key(&dataset.distro, &package.name))?;
         let names = if list.is_empty() { Ok(Vec::new()) } else { Reader(&list).read_str_list() };
         Ok(Some(
@@ -150,6 +153,7 @@ impl Database {
         let Some(dataset) = self.find_dataset(package.kind, package.distro.as_deref()) else {
             return Ok(Vec::new());
         };
+
         let binary = (package.name.as_str(), published_version(package));
         let source = if package.kind.is_distro() { package.source_name.as_deref() } else { None };
         let source = source.map(|name| (name, package.source_version.as_deref().unwrap_or(binary.1)));
@@ -166,6 +170,7 @@ impl Database {
                 )?);
             }
         }
+
         // RPM feeds name binary packages, and some also the source package. Wolfi's feed names either.
         if matches!(package.kind, PackageType::Rpm | PackageType::Apk) && (name, version) != binary {
             matches = self.match_name(
@@ -179,9 +184,11 @@ impl Database {
                 installed_version = installed_version.map(Version::without_epoch);
             }
         }
+
         let name = (name, (name, version) == binary);
         matches.extend(self.match_name(dataset, name, installed_version.as_ref(), package)?);
         matches.sort_by(|a, b| a.id.cmp(&b.id));
+
         let scheme = Scheme::for_package_type(package.kind);
         matches.dedup_by(|next, first| next.id == first.id && first.merge(scheme, next));
         Ok(matches)
@@ -205,6 +212,7 @@ impl Database {
             .into_iter()
             .map(|hit| (hit.id, NotAffectedReason::Fixed));
         let mut not_affected: BTreeMap<_, _> = fixed_vulnerabilities.collect();
+
         if let Some(dataset) = self.find_dataset(package.kind, package.distro.as_deref()) {
             let entries =
                 self.read_entries(dataset, package.source_name.as_ref().unwrap_or(&package.name))?;
@@ -215,6 +223,7 @@ impl Database {
         for hit in self.find_vulnerabilities(package)? {
             not_affected.remove(&hit.id);
         }
+
         Ok(not_affected)
     }
 
@@ -268,6 +277,7 @@ impl Database {
         for entry in entries.iter().filter(|entry| is_binary || !entry.is_binary_only()) {
             vulnerabilities.entry(entry.vulnerability_extent).or_default().push(entry);
         }
+
         let scheme = Scheme::for_package_type(dataset.kind);
         let mut matches = Vec::new();
         for mut entries in vulnerabilities.into_values() {
@@ -278,6 +288,7 @@ impl Database {
                 entries
                     .retain(|entry| entry.architecture().is_none() || entry.architecture() == architecture);
             }
+
             let hit =
                 entries.iter().find_map(|entry| Some((entry, entry.matching_range(scheme, installed)?)));
             if let Some((entry, range)) = hit {
@@ -289,6 +300,7 @@ impl Database {
                 let mut hit = self.build_match(dataset, entry, &ratings, range, installed.is_some())?;
                 let own_ids = entries.iter().map(|entry| entry.advisory_id());
                 hit.add_aliases(own_ids.filter(|id| is_package_specific(id)).map(ToOwned::to_owned));
+
                 matches.push(VulnerabilityMatch {
                     fixed: fixed_version,
                     fixed_since: time::format_rfc3339(fixed_since),
@@ -296,6 +308,7 @@ impl Database {
                 });
             }
         }
+
         Ok(matches)
     }
 
@@ -349,6 +362,7 @@ impl Database {
         let title = vulnerability.summary.as_deref().unwrap_or_default();
         let is_malware = vulnerability.is_malware
             || is_malware(vulnerability.aliases.iter().chain([&vulnerability.id]), title);
+
         Ok(VulnerabilityMatch {
             matched: AdvisoryMatch { feed: feed.name.clone(), id: entry.advisory_id().to_owned(), range },
             fixed: None,
@@ -388,6 +402,7 @@ fn combined_severity(dataset: &Dataset, ratings: &[Severity], vulnerability: &Vu
         let severities = ratings.iter().map(|rating| first_known_severity([*rating, vulnerability.severity]));
         return severities.max().unwrap_or_default();
     }
+
     // Databases built by earlier releases hold an erratum's rating only in its title.
     let from_title = vulnerability.summary.as_deref().map_or(Severity::Unknown, rating_from_title);
     first_known_severity([

@@ -25,6 +25,7 @@ pub(crate) fn canonical_release(release: &str) -> String {
 pub(crate) fn release_by_dist_tag(version: &str) -> Option<String> {
     const DISTROS: [(&str, &str); 4] =
         [("amzn", "amzn"), ("azl", "azurelinux"), ("cm", "mariner"), ("ph", "photon")];
+
     version.rsplit('.').find_map(|part| {
         let (distro, number) = DISTROS
             .iter()
@@ -80,12 +81,14 @@ pub(crate) fn parse_osv_ecosystem(name: &str) -> Option<(PackageType, String)> {
         "RubyGems" => Some(PackageType::Gem),
         _ => None,
     };
+
     if let Some(kind) = language {
         // A suffix after the colon names another registry. Its packages are unrelated, unless names have a
         // namespace that is the same in all registries, as Drupal's modules do.
         let has_namespaces = matches!(kind, PackageType::Maven | PackageType::Composer);
         return (release.is_empty() || has_namespaces).then_some((kind, String::new()));
     }
+
     let (kind, id) = match system {
         "Alpine" | "Alpaquita" if matches!(release, "edge" | "stream") => {
             return Some((PackageType::Apk, format!("{}-{release}", system.to_lowercase())));
@@ -124,9 +127,11 @@ pub(crate) fn parse_osv_ecosystem(name: &str) -> Option<(PackageType, String)> {
         "SUSE" => return suse_release(release).map(|release| (PackageType::Rpm, release)),
         _ => return None,
     };
+
     let release = release.trim_prefix("Leap ");
     let release = if system == "Red Hat" { rhel_major_version(release)? } else { release };
     let release = release.trim_start_matches('v').trim_end_matches(":LTS");
+
     // Ubuntu Pro fixes apply to the packages of the regular archive. `Pro:FIPS:22.04` has separate packages.
     let release = release.trim_prefix("Pro:");
     let is_number = !release.is_empty() && release.chars().all(|c| c.is_ascii_digit() || c == '.');
@@ -151,18 +156,22 @@ fn rhel_major_version(product: &str) -> Option<&str> {
 fn suse_release(product: &str) -> Option<String> {
     const OTHER_PRODUCTS: [&str; 6] =
         ["High Performance Computing", "Real Time", "Point of Sale", "-BCL", "-ESPOS", "-TERADATA"];
+
     if OTHER_PRODUCTS.iter().any(|name| product.contains(name)) {
         return None;
     }
+
     let is_micro = product.contains("Micro");
     if !["Linux Enterprise", "Linux Micro", "Package Hub"].iter().any(|name| product.starts_with(name)) {
         return None;
     }
+
     // The release is the last number, as in `Module for Python 3 15 SP6`.
     let words = product.split([' ', '-']);
     let version = words.clone().rfind(|word| word.starts_with(|first: char| first.is_ascii_digit()))?;
     let service_pack =
         words.skip_while(|word| *word != version).nth(1).and_then(|word| word.strip_prefix("SP"));
+
     Some(match service_pack {
         _ if is_micro && product.starts_with("Linux Micro") => format!("sl-micro-{version}"),
         _ if is_micro => format!("sle-micro-{version}"),

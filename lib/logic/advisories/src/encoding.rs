@@ -106,6 +106,7 @@ mod tests {
         for number in [0, 127, 128, u64::MAX] {
             encoded.write_varint(number);
         }
+
         encoded.write_str_list(&["a", "", "ö"]);
         let mut reader = Reader(&encoded);
         let numbers: Vec<u64> = (0..4).map(|_| reader.read_varint().unwrap()).collect();

@@ -34,6 +34,7 @@ pub(crate) fn infer_streams<'a>(
             }
         }
     }
+
     let best_stream = |components: &BTreeSet<Component<'a>>| {
         let mut counts: BTreeMap<&String, usize> = BTreeMap::new();
         for stream in components.iter().filter_map(|component| streams_by_component.get(component)).flatten()

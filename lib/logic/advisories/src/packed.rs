@@ -61,6 +61,7 @@ impl PackedAdvisory {
         out.write_optional_str(advisory.cvss.as_deref());
         out.write_optional_str(advisory.reference.as_deref());
         out.push(to_stored_code(&SEVERITIES_BY_CODE, &advisory.severity));
+
         out.push(u8::from(advisory.is_malware || is_malware(ids, &advisory.summary)));
         out.write_varint(time::parse_unix_seconds(&advisory.published));
         out.write_varint(advisory.ratings.len() as u64);
@@ -75,6 +76,7 @@ impl PackedAdvisory {
             package_entry(&advisory.summary, package).write(&mut out);
             out.write_str(&package.binaries.join(" "));
         }
+
         // A copy has the exact size. Shrinking `out` would leave a gap after each advisory.
         Ok(Self(out.as_slice().into()))
     }
@@ -154,6 +156,7 @@ fn package_entry<'a>(summary: &str, package: &'a AffectedPackage) -> PackageEntr
     } else {
         Some(format!("{ARCHITECTURE_TAG}{}", package.architecture))
     };
+
     let tags =
         streams.chain(package.is_binary_only.then_some(BINARY_ONLY_TAG)).chain(architecture.as_deref());
     PackageEntry {

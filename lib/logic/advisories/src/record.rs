@@ -136,6 +136,7 @@ impl Header {
                 records: reader.read_varint()?,
             });
         }
+
         let mut header = Self {
             feeds,
             datasets: Dataset::read_list(reader)?,
@@ -146,6 +147,7 @@ impl Header {
         if !reader.is_empty() {
             header.datasets.extend(Dataset::read_list(reader)?);
         }
+
         // With more buckets, offsets would overflow their eight bytes.
         if (1..1 << 60).contains(&header.bucket_count) { Ok(header) } else { Err(DecodeError) }
     }
@@ -158,6 +160,7 @@ impl Header {
             out.write_str(&feed.sha256);
             out.write_varint(feed.records);
         }
+
         let is_original = |dataset: &&Dataset| {
             to_stored_code(&PACKAGE_TYPES_BY_CODE, &dataset.kind) < ORIGINAL_PACKAGE_TYPES
         };
@@ -166,6 +169,7 @@ impl Header {
         Dataset::write_list(&original_datasets, out);
         out.push(u8::from(self.has_exploited_list));
         out.write_varint(self.bucket_count);
+
         out.write_varint(self.vulnerabilities_offset);
         if !later_datasets.is_empty() {
             Dataset::write_list(&later_datasets, out);
@@ -234,6 +238,7 @@ impl<'a> PackageEntry<'a> {
         out.push(to_stored_code(&SEVERITIES_BY_CODE, &self.severity));
         out.write_varint(self.fixed_since);
         out.write_varint(self.ranges.len() as u64);
+
         for range in &self.ranges {
             out.write_str(range.introduced);
             out.push(range.end_kind);
@@ -259,6 +264,7 @@ impl<'a> PackageEntry<'a> {
         if let Some(range) = self.ranges.iter().find(|range| range.contains(scheme, installed)) {
             return Some(range.decode().describe());
         }
+
         let is_same =
             |version: &&&str| scheme.parse(version).is_ok_and(|parsed| installed.compare(&parsed).is_eq());
         self.versions.iter().find(is_same).map(|version| format!("= {version}"))
@@ -317,11 +323,13 @@ pub(crate) fn first_fixed_version(
         if matching_entries.peek().is_none() {
             break;
         }
+
         let mut next_fix: Option<&str> = None;
         for entry in matching_entries {
             if entry.is_unfixed(scheme, version) {
                 return None;
             }
+
             let is_later = |other: &str, than: &str| scheme.compare(other, than).is_ok_and(Ordering::is_gt);
             let is_ahead = |fixed: &&str| {
                 version.is_none_or(|current| {
@@ -330,6 +338,7 @@ pub(crate) fn first_fixed_version(
                         .is_ok_and(|parsed_candidate| current.compare(&parsed_candidate).is_lt())
                 })
             };
+
             let later_fixes = entry.fixed_versions().filter(is_ahead);
             // Take the entry's nearest fix, or its latest if the version cannot be compared.
             let entry_fix =
@@ -339,8 +348,10 @@ pub(crate) fn first_fixed_version(
                 (next_fix, entry_fix) => next_fix.or(entry_fix),
             };
         }
+
         candidate = Some(next_fix?);
     }
+
     candidate.map(ToOwned::to_owned)
 }
 
@@ -426,6 +437,7 @@ impl Vulnerability {
         out.write_varint(self.published);
         out.write_optional_str(self.reference.as_deref());
         out.write_varint(self.epss_ppm.map_or(0, |ppm| u64::from(ppm) + 1));
+
         out.push(u8::from(self.is_exploited));
         if self.is_malware {
             out.push(1);

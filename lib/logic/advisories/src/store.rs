@@ -44,9 +44,11 @@ impl Store {
             io::ErrorKind::UnexpectedEof => Error::UnsupportedFormat { path: path.to_owned() },
             _ => io_error(error),
         })?;
+
         if preamble[..8] != DATABASE_MAGIC {
             return Err(Error::UnsupportedFormat { path: path.to_owned() });
         }
+
         let header_bytes = u64_at(&preamble, 8);
         let body_bytes = u64_at(&preamble, 16);
         let checksum_bytes = body_bytes.div_ceil(BLOCK_BYTES as u64).saturating_mul(4);
@@ -54,12 +56,14 @@ impl Store {
         if body_offset.checked_add(body_bytes) != Some(length) {
             return Err(corrupt("its length has changed since it was written"));
         }
+
         // The check above bounds this allocation by the length of the file.
         let mut header = vec![0; saturating_usize(header_bytes + checksum_bytes)];
         file.read_exact_at(&mut header, PREAMBLE_BYTES as u64).map_err(io_error)?;
         if header_checksum(&preamble, &header) != u32_at(&preamble, 24) {
             return Err(corrupt("the checksum of its head is wrong"));
         }
+
         let checksums = header.split_off(saturating_usize(header_bytes));
         let checksums = checksums.as_chunks::<4>().0.iter().map(|sum| u32_at(sum, 0)).collect();
         Ok((Self { file, path: path.to_owned(), body_offset, body_bytes, checksums }, header))
@@ -76,6 +80,7 @@ impl Store {
         let mut block_data = vec![0; saturating_usize(aligned_end - aligned_start)];
         let io_error = |source| Error::Io { path: self.path.clone(), source };
         self.file.read_exact_at(&mut block_data, self.body_offset + aligned_start).map_err(io_error)?;
+
         for (block_data, checksum) in
             block_data.chunks(BLOCK_BYTES).zip(&self.checksums[saturating_usize(first_block)..])
         {
@@ -83,6 +88,7 @@ impl Store {
                 return Err(self.corrupt_error("the checksum of a block is wrong"));
             }
         }
+
         block_data.truncate(saturating_usize(end - aligned_start));
         block_data.drain(..saturating_usize(offset - aligned_start));
         Ok(block_data)
@@ -103,12 +109,15 @@ pub fn assemble(header: &[u8], body: impl Into<Vec<u8>>) -> Vec<u8> {
     let mut body = body.into();
     let mut header_and_checksums = header.to_vec();
     header_and_checksums.extend(body.chunks(BLOCK_BYTES).flat_map(|block| crc32(block).to_le_bytes()));
+
     let mut head = DATABASE_MAGIC.to_vec();
     head.extend((header.len() as u64).to_le_bytes());
     head.extend((body.len() as u64).to_le_bytes());
+
     let checksum = header_checksum(&head, &header_and_checksums);
     head.extend(checksum.to_le_bytes());
     head.extend(header_and_checksums);
+
     // In place, because the body may have hundreds of megabytes.
     body.splice(..0, head);
     body

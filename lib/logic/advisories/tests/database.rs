@@ -43,6 +43,7 @@ fn build_database(order: &[&str], should_reverse: bool) -> Vec<u8> {
             "ghsa" => vec![feed::parse_osv_json(LOG4SHELL.as_bytes()).expect("an entry")],
             _ => vec![feed::parse_osv_yaml(JINJA_ADVISORY).expect("an entry")],
         };
+
         if should_reverse {
             feed_entries.reverse();
         }
@@ -50,6 +51,7 @@ fn build_database(order: &[&str], should_reverse: bool) -> Vec<u8> {
             add_entry(&mut builder, item);
         }
     }
+
     builder.set_epss("CVE-2021-44228", 943_580);
     builder.add_exploited(["CVE-2021-44228".to_owned()]);
     builder.build().bytes
@@ -107,6 +109,7 @@ fn log4j_is_vulnerable_in_three_ranges() {
     for version in ["2.15.0", "2.3.1", "2.12.2", "1.2.17", "2.0-beta8"] {
         assert!(hits(version).is_empty(), "{version}");
     }
+
     let hit = &hits("2.14.1")[0];
     assert_eq!((hit.id.as_str(), hit.aliases.join(" ")), ("CVE-2021-44228", "GHSA-jfh8-c2jp-5v3q".into()));
     assert_eq!((hit.severity, hit.epss_ppm, hit.exploited), (Severity::Critical, Some(943_580), Some(true)));
@@ -151,6 +154,7 @@ fn compares_source_rpm_versions_without_the_epoch() {
     let mut builder = Builder::default();
     builder.start_feed(feed_named("rocky", "2026-11-20"), false);
     add_entry(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
+
     let (_dir, path) = write_temp_database(&builder.build().bytes);
     let database = Database::open(&path).expect("the database is valid");
     for (name, epoch) in [("openssl", "1:"), ("openssl-libs", "1:"), ("openssl-perl", "")] {
@@ -251,15 +255,18 @@ fn distinguishes_missing_and_stale_data_from_no_findings() {
     let feed_date = Some("2026-11-20T00:00:00Z".to_owned());
     assert_eq!(state(PackageType::Deb, Some("debian-12"), 3), (DataState::Ok, feed_date.clone()));
     assert_eq!(state(PackageType::Deb, Some("debian-12.5"), 3), (DataState::Ok, feed_date.clone()));
+
     assert_eq!(state(PackageType::Deb, Some("debian-bookworm"), 3), (DataState::Ok, feed_date.clone()));
     assert_eq!(state(PackageType::Deb, Some("debian-12"), 8), (DataState::Stale, feed_date.clone()));
     assert_eq!(state(PackageType::Pypi, None, 3), (DataState::Ok, feed_date));
+
     let end_of_life = Some("2026-08-31T00:00:00Z".to_owned());
     assert_eq!(
         state(PackageType::Deb, Some("debian-11"), 3),
         (DataState::Stale, end_of_life),
         "the release is end-of-life"
     );
+
     for (kind, distro) in
         [(PackageType::Deb, Some("debian-13")), (PackageType::Deb, None), (PackageType::Npm, None)]
     {
@@ -285,10 +292,12 @@ fn authoritative_feed_overrides_other_feeds() {
     builder.start_feed(feed_named("tracker", ""), true);
     feed::parse_debian_tracker(tracker.as_bytes(), |item| add_entry(&mut builder, item))
         .expect("a tracker's document");
+
     builder.start_feed(feed_named("osv", ""), false);
     for line in DEBIAN_ADVISORIES.lines() {
         add_entry(&mut builder, feed::parse_osv_json(line.as_bytes()).expect("an entry"));
     }
+
     let (_dir, path) = write_temp_database(&builder.build().bytes);
     let database = Database::open(&path).expect("the database is valid");
     let hits = |distro, version| {
@@ -297,9 +306,11 @@ fn authoritative_feed_overrides_other_feeds() {
             .expect("the lookup succeeds")
     };
     assert!(hits("debian-12", "1.0").is_empty(), "never affected");
+
     let bullseye = hits("debian-11", "9.0");
     assert_eq!(bullseye.len(), 1, "the tracker lists no fixed version");
     assert_eq!((bullseye[0].severity, bullseye[0].matched.range.as_str()), (Severity::Info, "every version"));
+
     let day = Duration::from_hours(24);
     let state = database.data_state(PackageType::Deb, Some("debian-12"), SystemTime::now(), day);
     assert_eq!(state, (DataState::Stale, None), "undated data counts as stale");
@@ -349,6 +360,7 @@ fn fixed_version_satisfies_all_advisories_on_a_vulnerability() {
         );
         hits.into_iter().next().map(|hit| hit.fixed)
     };
+
     let fixed_in = |fixed: &str| osv_line(&format!("GHSA-{fixed}"), "npm", "a", fixed);
     let two_advisories = [fixed_in("1.2.3"), fixed_in("1.10.0")];
     assert_eq!(fixed_version(&two_advisories, "1.0.0"), Some(Some("1.10.0".into())));
@@ -359,9 +371,11 @@ fn fixed_version_satisfies_all_advisories_on_a_vulnerability() {
         Some(None),
         "one advisory has no fix yet"
     );
+
     // A second advisory reports the first fixed version as affected.
     let reintroduced = r#"{"id":"GHSA-9","upstream":["CVE-2026-1"],"affected":[{"package":{"ecosystem":"npm","name":"a"},"ranges":[{"type":"SEMVER","events":[{"introduced":"1.2.3"},{"fixed":"1.4.0"}]}]}]}"#;
     assert_eq!(fixed_version(&[fixed_in("1.2.3"), reintroduced.into()], "1.0.0"), Some(Some("1.4.0".into())));
+
     // Another feed gives the same range by its last affected version.
     let last_affected = r#"{"id":"GHSA-8","upstream":["CVE-2026-1"],"affected":[{"package":{"ecosystem":"npm","name":"a"},"ranges":[{"type":"SEMVER","events":[{"introduced":"0"},{"last_affected":"1.2.2"}]}]}]}"#;
     assert_eq!(
@@ -375,6 +389,7 @@ fn matches_a_module_stream_against_its_own_fix() {
     let entries = ["1:15.6-1.module+el9.3.0+1", "1:13.14-1.module+el9.3.0+2"]
         .map(|fixed| osv_line(fixed, "Rocky Linux:9", "postgresql", fixed))
         .join("\n");
+
     for (version, count) in [
         ("1:13.14-1.module+el9.4.0+9", 0),
         ("1:13.11-1.module+el9.2.0+3", 1),
@@ -415,6 +430,7 @@ fn prefers_the_named_module_stream_to_version_similarity() {
         ]
         .join("\n"),
     );
+
     let mut runc =
         package(PackageType::Rpm, Some("rhel-8.9"), "runc", "1:1.1.4-5.module+el8.8.0+18060+3f21f2cc");
     for (stream, count) in [("rhel8", 1), ("4.0", 0)] {
@@ -434,9 +450,11 @@ fn uses_the_next_minor_releases_fix_unless_the_release_has_its_own() {
         });
         database_from_lines(&fixes.collect::<Vec<_>>().join("\n"))
     };
+
     let expat = |version: &str| package(PackageType::Rpm, Some("rhel-10.0"), "expat", version);
     let next_release_database = entries(&[("10.1", "0:2.7.1-3.el10_1")]);
     assert_eq!(scan_with(&next_release_database, &expat("2.7.1-1.el10_0")).len(), 1);
+
     let both_releases_database = entries(&[("10.0", "0:2.7.1-1.el10_0.2"), ("10.1", "0:2.7.1-3.el10_1")]);
     assert_eq!(scan_with(&both_releases_database, &expat("2.7.1-1.el10_0.2")).len(), 0);
     assert_eq!(scan_with(&both_releases_database, &expat("2.7.1-1.el10_0.1")).len(), 1);
@@ -451,6 +469,7 @@ fn matches_wolfi_advisories_by_binary_or_source_name() {
     let mut libcurl = package(PackageType::Apk, Some("wolfi-20230201"), "libcurl", "8.8-r0");
     libcurl.source_name = Some("curl".into());
     libcurl.source_version = Some("8.8-r0".into());
+
     let ids: Vec<_> = scan_with(&database_from_lines(&entries.join("\n")), &libcurl)
         .into_iter()
         .map(|hit| hit.id)
@@ -467,8 +486,10 @@ fn applies_ubuntu_pro_fixes_to_the_regular_release() {
         )
         .len()
     };
+
     let pro_entry = osv_line("UBUNTU-1", "Ubuntu:Pro:22.04:LTS", "nginx", "1.18-6+esm2");
     assert_eq!((hits(&pro_entry, "1.18-6"), hits(&pro_entry, "1.18-6+esm2")), (1, 0));
+
     // If there is a public fix, the later Ubuntu Pro fix is not required.
     let pro_and_public_entry = pro_entry.replace(
         r#""affected":["#,
@@ -499,12 +520,14 @@ fn keeps_not_affected_entries_only_if_a_language_package_is_affected() {
     feed::parse_debian_tracker(tracker.as_bytes(), |item| add_entry(&mut builder, item))
         .expect("a tracker's document");
     builder.start_feed(feed_named("osv", ""), false);
+
     let entry = osv_line("PYSEC-1", "PyPI", "idna", "4");
     add_entry(&mut builder, feed::parse_osv_json(entry.as_bytes()).expect("an entry"));
     let (_dir, path) = write_temp_database(&builder.build().bytes);
     let database = Database::open(&path).expect("the database is valid");
     let idna = package(PackageType::Deb, Some("debian-13"), "python-idna", "3.10-1");
     assert!(database.find_vulnerabilities(&idna).expect("the lookup succeeds").is_empty());
+
     let not_affected = database.find_not_affected(&idna).expect("the lookup succeeds");
     assert_eq!(
         not_affected.into_iter().collect::<Vec<_>>(),

@@ -21,18 +21,21 @@ fn matches_agree_with_dpkg() {
     if !test_support::has_programs(&["dpkg", "tar", "xz"]) {
         return;
     }
+
     let dir = tempfile::tempdir().expect("the directory is created");
     for archive in ["debian-tracker", "debian-changelog"] {
         let path = corpus.join("advisories").join(format!("{archive}.tar.xz"));
         let status = Command::new("tar").arg("-xJf").arg(path).arg("-C").arg(dir.path()).status();
         assert!(status.expect("tar runs").success(), "{archive}");
     }
+
     let read_corpus_file =
         |name: &str| std::fs::read_to_string(dir.path().join(name)).expect("the corpus has the file");
     let dsa_list = read_corpus_file("debian-tracker/data/DSA/list");
     let changelogs = read_corpus_file("debian-changelog/bookworm-osv.ndjson");
     let database = dir.path().join("v.db");
     std::fs::write(&database, build_database(&dsa_list, &changelogs)).expect("the database is written");
+
     let database = Database::open(&database).expect("the database is valid");
     for (distro, fixes) in [
         ("debian-11", fixes_from_dsa_list(&dsa_list, "[bullseye]")),
@@ -47,6 +50,7 @@ fn matches_agree_with_dpkg() {
             };
             version_pairs.extend(versions.iter().flat_map(|a| pairs_from(a)));
         }
+
         let ordered_pairs = order_with_dpkg(&version_pairs);
         let mut checked_pairs = 0;
         for (source, by_cve) in &fixes {
@@ -65,6 +69,7 @@ fn matches_agree_with_dpkg() {
                 checked_pairs += by_cve.len();
             }
         }
+
         assert!(checked_pairs > 1000, "{distro}: only {checked_pairs} pairs");
     }
 }
@@ -82,6 +87,7 @@ fn build_database(dsa_list: &str, changelogs: &str) -> Vec<u8> {
             }
         }
     };
+
     let mut dsa_entries = Vec::new();
     feed::parse_dsa_list(dsa_list, |_, _, item| dsa_entries.push(item.expect("an announcement")));
     add_feed("announcements", dsa_entries);
@@ -115,6 +121,7 @@ fn fixes_from_dsa_list(text: &str, release: &str) -> FixedVersions {
             }
         }
     }
+
     fixes
 }
 
@@ -142,6 +149,7 @@ fn order_with_dpkg(pairs: &BTreeSet<(String, String)>) -> BTreeSet<(String, Stri
     let mut shell_stdin = shell.stdin.take().expect("stdin is piped");
     let lines: String = pairs.iter().map(|(a, b)| format!("{a} {b}\n")).collect();
     let writer = std::thread::spawn(move || shell_stdin.write_all(lines.as_bytes()));
+
     let output = shell.wait_with_output().expect("sh ends");
     writer.join().expect("the writer ends").expect("sh reads all");
     let shell_output = String::from_utf8(output.stdout).expect("versions are text");

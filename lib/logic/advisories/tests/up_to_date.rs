@@ -20,6 +20,7 @@ fn build(entries: &[Value], feed_count: u8) -> Vec<u8> {
             }
         }
     }
+
     builder.build().bytes
 }
 
@@ -56,6 +57,7 @@ fn suse_keeps_two_versions_of_a_source_apart_by_binary_package() {
                 json!({"id": id, "related": ["CVE-2026-1"], "affected": [package]})
             })
     };
+
     let entries = entries_for("SUSE:Linux Enterprise Module for Basesystem 15 SP6");
     for (name, version, expected) in [
         ("libdns1605", "9.16.6-150300.22.50.1", None),
@@ -65,6 +67,7 @@ fn suse_keeps_two_versions_of_a_source_apart_by_binary_package() {
         let package = installed(PackageType::Rpm, "sles-15.6", (name, "bind"), version);
         assert_eq!(fixes(&entries, &package), expected.as_slice(), "{name} {version}");
     }
+
     let renamed =
         installed(PackageType::Rpm, "opensuse-tumbleweed-20260101", ("libdns1100", "bind"), "9.11.2-1.1");
     assert_eq!(scan(&entries_for("openSUSE:Tumbleweed"), &renamed).len(), 1);
@@ -116,6 +119,7 @@ fn an_erratum_without_a_stream_in_its_title_gets_that_of_its_packages() {
         erratum("ALSA-2", "ruby:2.6", "2.6.10", "109"),
         erratum("ALSA-3", "ruby", "2.5.9", "112"),
     ];
+
     for (stream, count) in [("ruby:2.5", 1), ("ruby:2.6", 0)] {
         let mut package = installed(
             PackageType::Rpm,

@@ -16,11 +16,13 @@ impl Fixture {
             VulnerabilityFeed { name: "feed".into(), date: None, sha256: String::new(), records: 0 },
             false,
         );
+
         for entry in entries {
             if let EntryContent::Advisory(advisory) = entry.content {
                 builder.add(*advisory).expect("the entry is valid");
             }
         }
+
         let dir = tempfile::tempdir().expect("the directory is created");
         let path = dir.path().join("v.db");
         std::fs::write(&path, builder.build().bytes).expect("the database is written");
@@ -56,6 +58,7 @@ fn an_rpm_is_compared_only_with_fixes_of_its_own_stream() {
             "ranges": [{"type": "ECOSYSTEM", "events": [{"introduced": "0"}, {"fixed": fixed}]}]}]});
         feed::parse_osv_json(entry.to_string().as_bytes()).unwrap()
     });
+
     let fixture = Fixture::new(entries.into(), Builder::default());
     for (version, stream, expected) in [
         ("8.0.30-3.el9_6", "", None),
@@ -83,6 +86,7 @@ fn reads_amazon_advisories_with_their_epoch_and_kernel_series() {
       <package name="libtls" epoch="1" version="3.2.2" release="1.amzn2023.0.2"/>
       <package name="kernel-headers" epoch="0" version="6.12.5" release="1.amzn2023"/>
       </collection></pkglist></update><update type="bugfix"/></updates>"#;
+
     let mut entries = Vec::new();
     feed::parse_updateinfo(text, |_, entry| entries.push(entry.unwrap())).unwrap();
     let fixture = Fixture::new(entries, Builder::default());
@@ -106,10 +110,12 @@ fn reads_oracle_errata_by_release_stream_flavor_and_architecture() {
         <criteria><criterion comment="Module db:rolling is enabled"/>
           <criteria><criterion comment="db is earlier than 0:15.6-1.module+el9.3.0+9"/></criteria></criteria>
       </criteria></definition></definitions></oval_definitions>"#;
+
     let mut entries = Vec::new();
     feed::parse_oval(text, |_, entry| entries.push(entry.unwrap())).unwrap();
     let fixture = Fixture::new(entries, Builder::default());
     assert_eq!(fixture.scan("ol-9.4", "log", "8.2-56.el9", ""), only("CVE-2026-1", Severity::Medium));
+
     for (name, version, stream, count) in [
         ("log", "8.2-57.0.1.el9", "", 0),
         ("libc", "2.34-9.el9", "", 0),
@@ -152,6 +158,7 @@ fn reads_photon_metadata_and_reports_an_invalid_element() {
         Err(_) => invalid_ids.push(id.to_owned()),
     })
     .unwrap();
+
     assert_eq!(invalid_ids, ["CVE-3"]);
     let fixture = Fixture::new(entries, Builder::default());
     assert_eq!(fixture.scan("photon-5.0", "curl", "8.1-3.ph5", ""), only("CVE-1", Severity::Critical));
@@ -167,6 +174,7 @@ fn alpine_edge_is_matched_with_its_own_list_and_rated_by_nvd() {
                          {"type":"Primary","cvssData":{"vectorString":"CVSS:3.1/AV:L/AC:H/PR:L/UI:N/S:U/C:H/I:H/A:H"}}]}}}]}"#;
     let mut builder = Builder::default();
     feed::parse_nvd(nvd, |cve, vector| builder.set_fallback_vector(cve, vector)).unwrap();
+
     let fixture = Fixture::new(feed::parse_secdb_json(secdb).unwrap(), builder);
     assert_eq!(
         fixture.scan("alpine-3.24.0_alpha20251224", "musl", "1.2.5-r9", ""),

@@ -12,6 +12,7 @@ pub(crate) fn find_settings<'s>(stream: &'s Stream<'_>, root: &'s Node) -> Vec<S
     if root.get("kind").and_then(Node::text) != Some("ConfigMap") {
         return Vec::new();
     }
+
     let is_canal = root.get_path(&["data", "net-conf.json"]).is_some();
     let install_method = if is_canal { InstallMethod::Canal } else { InstallMethod::Manifest };
     let keys = [
@@ -20,6 +21,7 @@ pub(crate) fn find_settings<'s>(stream: &'s Stream<'_>, root: &'s Node) -> Vec<S
         ("cni_network_config", SettingKind::AssignIpv6),
         ("net-conf.json", SettingKind::FlannelNetwork),
     ];
+
     let settings = keys.into_iter().filter_map(|(key, kind)| {
         let node = root.get_path(&["data", key])?;
         let setting = Setting {
@@ -34,6 +36,7 @@ pub(crate) fn find_settings<'s>(stream: &'s Stream<'_>, root: &'s Node) -> Vec<S
             overridden_line: None,
             edit_site: EditSite::Scalar(node),
         };
+
         match kind {
             SettingKind::FlannelNetwork => Some(flannel_network(stream, node, setting)),
             SettingKind::AssignIpv6 => assign_ipv6_setting(stream, node, setting),
@@ -48,6 +51,7 @@ fn flannel_network<'s>(stream: &Stream, node: &'s Node, setting: Setting<'s>) ->
     let missing_network_site = EditSite::NotEditable(node.line, "no \"Network\" in it");
     let empty_setting =
         Setting { family: Some(Family::V4), value: None, edit_site: missing_network_site, ..setting };
+
     match json_string_range(stream, node, "Network") {
         None => empty_setting,
         Some(bytes) => Setting {
@@ -77,6 +81,7 @@ fn assign_ipv6_setting<'s>(stream: &Stream, node: &Node, setting: Setting<'s>) -
         }
         None => EditSite::NotEditable(node.line, "the JSON is written with escapes"),
     };
+
     Some(Setting {
         family: Some(Family::V6),
         value: Some(assign_ipv6_value),
@@ -96,6 +101,7 @@ fn json_string_range(stream: &Stream, node: &Node, key: &str) -> Option<Range<us
     if !is_verbatim(node) {
         return None;
     }
+
     let json_text = &stream.text[node.range.clone()];
     let quoted_key = format!("\"{key}\"");
     let key_end = json_text.find(&quoted_key)? + quoted_key.len();
@@ -106,5 +112,6 @@ fn json_string_range(stream: &Stream, node: &Node, key: &str) -> Option<Range<us
     if !from_value_start[length..].starts_with('"') {
         return None;
     }
+
     Some(node.range.start + start..node.range.start + start + length)
 }

@@ -96,6 +96,7 @@ pub fn parse_autodetect_method(method: &str) -> Result<String, String> {
     if is_valid && !method.contains(char::is_control) {
         return Ok(method.to_owned());
     }
+
     Err(format!(
         "`{method}` is not one of: first-found, kubernetes-internal-ip, can-reach=HOST, interface=REGEX, skip-interface=REGEX, cidr=NETWORK[,NETWORK]"
     ))
@@ -156,6 +157,7 @@ mod tests {
                 "{autodetect_yaml}"
             );
         }
+
         for method in ["", "first", "interface=", "cidr=10.0.0.1/24", "cidr", "can-reach=\n"] {
             assert!(parse_autodetect_method(method).is_err(), "{method}");
         }

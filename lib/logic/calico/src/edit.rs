@@ -54,14 +54,17 @@ impl DesiredSettings {
         let family = setting.family.unwrap_or(Family::V4);
         let cidr = self.cidr(family);
         let is_ipv6 = family == Family::V6;
+
         // Leave IPv6 settings alone if the cluster has no IPv6 network. With Canal, only the CIDRs are set,
         // because flannel handles the rest.
         if is_ipv6 && cidr.is_none() {
             return None;
         }
+
         let is_absent = setting.state != SettingState::Active;
         let unless_default =
             |default: &str, value: String| if !is_absent || value != default { Some(value) } else { None };
+
         match setting.kind {
             SettingKind::Cidr | SettingKind::FlannelNetwork => cidr.map(|cidr| cidr.to_string()),
             _ if setting.install_method == InstallMethod::Canal => None,
@@ -112,6 +115,7 @@ impl DesiredSettings {
 pub fn edit_manifest(text: &str, desired: &DesiredSettings) -> Result<String, Error> {
     let mut manifest_text =
         if desired.wireguard == Some(false) { without_added_wireguard(text) } else { text.to_owned() };
+
     // Inserted lines shift later positions, so each pass makes at most one insertion and then parses again.
     for _ in 0..32 {
         let stream = Stream::parse(&manifest_text)?;
@@ -127,6 +131,7 @@ pub fn edit_manifest(text: &str, desired: &DesiredSettings) -> Result<String, Er
             {
                 continue;
             }
+
             // A CIDR that is shared through a YAML alias should change everywhere; other shared values must
             // not.
             if let EditSite::Scalar(node) = setting.edit_site
@@ -138,11 +143,13 @@ pub fn edit_manifest(text: &str, desired: &DesiredSettings) -> Result<String, Er
             }
             write_value(&mut edits, setting, &value)?;
         }
+
         if edits.is_empty() {
             return Ok(manifest_text);
         }
         manifest_text = edits.apply()?;
     }
+
     Err(Error::NotConverged("the manifest".into()))
 }
 
@@ -169,9 +176,11 @@ fn has_value(setting: &Setting, value: &str) -> bool {
     if setting.state != SettingState::Active {
         return false;
     }
+
     let Some(current_value) = setting.value.as_deref() else {
         return false;
     };
+
     match setting.kind {
         SettingKind::Ipip | SettingKind::Vxlan => {
             convert::parse_encap_mode(current_value).is_some()
@@ -217,6 +226,7 @@ fn write_value(edits: &mut Edits, setting: &Setting, value: &str) -> Result<(), 
             return Err(Error::NotEditable { field: setting.field.clone(), line: *line, reason });
         }
     }
+
     Ok(())
 }
 
@@ -309,6 +319,7 @@ mod tests {
                 SettingState::Incomplete,
                 "{incomplete}"
             );
+
             assert_eq!(
                 edit_manifest(&manifest_text, &cidr_only()).unwrap(),
                 MANIFEST.replace(COMMENTED_CIDR, ACTIVE_CIDR),
@@ -370,6 +381,7 @@ mod tests {
         let (removed_lines, added_lines) =
             diff_lines(OPERATOR_RESOURCES, &edit_manifest(OPERATOR_RESOURCES, &all_settings()).unwrap());
         assert_eq!(removed_lines, ["blockSize: 26", "cidr: 192.168.0.0/16", "encapsulation: IPIP"]);
+
         assert_eq!(
             added_lines,
             [
@@ -388,6 +400,7 @@ mod tests {
         let manifest_text = format!("{}  variant: Calico\n", &OPERATOR_RESOURCES[..spec_end]);
         let edited_manifest = edit_manifest(&manifest_text, &all_settings()).unwrap();
         let expected = "spec:\n  calicoNetwork:\n    nodeAddressAutodetectionV4:\n      kubernetes: NodeInternalIP\n    ipPools:\n    - cidr: 10.244.0.0/16\n      blockSize: 24\n      encapsulation: VXLANCrossSubnet\n  variant: Calico\n";
+
         assert_eq!(
             edited_manifest
                 .replace("      - cidr", "    - cidr")
@@ -411,6 +424,7 @@ mod tests {
                 "#   value: \"192.168.0.0/16\""
             ]
         );
+
         assert_eq!(
             added_lines,
             ["\"Network\": \"10.10.0.0/16\",", "- name: CALICO_IPV4POOL_CIDR", "value: \"10.10.0.0/16\""]
@@ -426,6 +440,7 @@ mod tests {
             &edit_manifest(MANIFEST, &dual_stack).unwrap(),
         );
         assert!(added_lines.iter().any(|line| line.contains("\"assign_ipv6\": \"true\"")), "{added_lines:?}");
+
         for line in [
             "- name: IP6",
             "- name: CALICO_IPV6POOL_CIDR",
@@ -434,6 +449,7 @@ mod tests {
         ] {
             assert!(added_lines.iter().any(|other| other == line), "{line} in {added_lines:?}");
         }
+
         let resources = edit_manifest(OPERATOR_RESOURCES, &dual_stack).unwrap();
         assert!(
             resources.contains("      nodeSelector: all()\n    - cidr: \"fd44::/48\"\n      encapsulation: VXLANCrossSubnet\n\n"),
@@ -458,6 +474,7 @@ mod tests {
             "            - name: CALICO_IPV4POOL_CIDR\n              valueFrom: {fieldRef: {fieldPath: x}}\n",
         );
         assert!(matches!(edit_manifest(&manifest_text, &cidr_only()), Err(Error::NotEditable { .. })));
+
         for pools in ["ipPools: []", "ipPools: [{cidr: 1.0.0.0/8}, {cidr: 2.0.0.0/8}]"] {
             let manifest_text = format!(
                 "apiVersion: operator.tigera.io/v1\nkind: Installation\nspec:\n  calicoNetwork:\n    {pools}\n"
@@ -501,6 +518,7 @@ mod tests {
                         _ => lines[position].push_str(" # é"),
                     }
                 }
+
                 let manifest_text = lines.join(if crlf { "\r\n" } else { "\n" });
                 if omit_final_newline {
                     manifest_text

@@ -42,6 +42,7 @@ pub fn pool_encapsulations<'a, 's>(settings: &'a [Setting<'s>]) -> Vec<PoolEncap
             _ => {}
         }
     }
+
     encapsulations
 }
 
@@ -57,10 +58,12 @@ fn from_mode_variables<'a, 's>(
         setting.map_or(Some(EncapMode::Never), |s| convert::parse_encap_mode(&active_value(s)))
     };
     let ipip_mode = mode(ipip);
+
     let vxlan_mode = mode(Some(vxlan));
     let deciding_setting = ipip.filter(|_| ipip_mode != Some(EncapMode::Never)).unwrap_or(vxlan);
     let configured_settings =
         ipip.into_iter().chain([vxlan]).filter(|setting| !active_value(setting).is_empty());
+
     PoolEncapsulation {
         setting: deciding_setting,
         encap: ipip_mode.zip(vxlan_mode).and_then(|(ipip, vxlan)| convert::encap_from_modes(ipip, vxlan)),

@@ -58,6 +58,7 @@ pub(crate) fn find_settings<'s>(
     if root.get("kind").and_then(Node::text) != Some("DaemonSet") || env_node.items().is_empty() {
         return Vec::new();
     }
+
     let install_method =
         if find_container("kube-flannel").is_some() { InstallMethod::Canal } else { InstallMethod::Manifest };
     let env = EnvList { stream, list_node: env_node };
@@ -66,6 +67,7 @@ pub(crate) fn find_settings<'s>(
             let should_include = family == Family::V4 || include_ipv6;
             if should_include { Some(env.describe_absent(variable, predecessors)) } else { None }
         })?;
+
         Some(Setting {
             install_method,
             object: describe_object(root),
@@ -127,6 +129,7 @@ impl<'s> EnvList<'s, '_> {
             end_line,
             edit_site: site,
         };
+
         match (item.entry("value"), item.get("valueFrom")) {
             (Some((_, value)), _) if value.text().is_some() && !value.is_null() => {
                 let edit_site = EditSite::Scalar(value);
@@ -171,6 +174,7 @@ impl<'s> EnvList<'s, '_> {
                 // The `value` line is active, so it belongs to the preceding variable.
                 None => (parse_value_line(stream.line_text(line + 1)), SettingState::Incomplete),
             };
+
             // A name without a value line is just a comment.
             let Some((value, tail)) = next_value else { continue };
             let indent = self.item_indent();
@@ -179,6 +183,7 @@ impl<'s> EnvList<'s, '_> {
                 Some((line, name_line)),
                 (line + 1, format!("{indent}  value: "), tail),
             );
+
             return Some(EnvVar {
                 value: Some(value),
                 state,
@@ -187,6 +192,7 @@ impl<'s> EnvList<'s, '_> {
                 edit_site,
             });
         }
+
         None
     }
 
@@ -207,6 +213,7 @@ impl<'s> EnvList<'s, '_> {
         } else {
             EditSite::NotEditable(self.list_node.line, "the environment is written in brackets")
         };
+
         EnvVar {
             value: None,
             state: SettingState::Absent,

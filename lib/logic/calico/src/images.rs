@@ -23,12 +23,14 @@ pub fn set_image_repository(text: &str, repository: &str) -> Result<String, Erro
     let stream = Stream::parse(text)?;
     let mut edits = Edits::new(&stream);
     let prefix = format!("{repository}/");
+
     // An alias has no text of its own, and changes with its anchor.
     for node in containers(&stream).filter_map(|container| container.get("image")) {
         if let Some(image) = node.text().filter(|image| !node.is_null() && !image.starts_with(&prefix)) {
             edits.set_text(node, &format!("{prefix}{}", namespace_and_name(image)))?;
         }
     }
+
     for root in stream.documents.iter().map(|document| &document.root).filter(|root| is_installation(root)) {
         match (root.entry("spec"), root.get_path(&["spec", "registry"])) {
             (_, Some(registry)) if registry.text().is_some_and(|current| current.starts_with(&prefix)) => {}
@@ -43,6 +45,7 @@ pub fn set_image_repository(text: &str, repository: &str) -> Result<String, Erro
             }
         }
     }
+
     Ok(if edits.is_empty() { text.to_owned() } else { edits.apply()? })
 }
 
@@ -101,6 +104,7 @@ mod tests {
         for text in [installation(""), installation("  registry: \"quay.io/\"\n"), expected.clone()] {
             assert_eq!(set_image_repository(&text, MIRROR).unwrap(), expected);
         }
+
         let in_brackets = "apiVersion: operator.tigera.io/v1\nkind: Installation\nspec: {}\n";
         assert!(matches!(set_image_repository(in_brackets, MIRROR), Err(Error::NotEditable { .. })));
     }

@@ -22,6 +22,7 @@ pub(crate) fn find_settings<'s>(
     if !is_installation(root) {
         return Vec::new();
     }
+
     let installation = Installation { stream, root };
     let spec = root.entry("spec");
     let Some((key, network)) = spec.and_then(|(_, spec)| spec.entry("calicoNetwork")) else {
@@ -35,6 +36,7 @@ pub(crate) fn find_settings<'s>(
             }
             _ => EditSite::NotEditable(root.line, "there is no spec written in lines"),
         };
+
         return vec![installation.absent_setting(
             SettingKind::Cidr,
             Family::V4,
@@ -42,6 +44,7 @@ pub(crate) fn find_settings<'s>(
             edit_site,
         )];
     };
+
     let calico_network = CalicoNetwork { installation, key_node: key, network };
     let mut settings = calico_network.family_settings(Family::V4);
     settings.extend(
@@ -50,12 +53,14 @@ pub(crate) fn find_settings<'s>(
             .into_iter()
             .filter(|pool| include_ipv6 || pool.state == SettingState::Active),
     );
+
     for family in [Family::V4, Family::V6] {
         let autodetection = calico_network.autodetection_setting(family);
         if family == Family::V4 || include_ipv6 || autodetection.state == SettingState::Active {
             settings.push(autodetection);
         }
     }
+
     for (key, kind) in [("mtu", SettingKind::Mtu), ("bgp", SettingKind::Backend)] {
         let field = format!("spec.calicoNetwork.{key}");
         settings.extend(
@@ -152,12 +157,14 @@ impl<'s> CalicoNetwork<'s, '_> {
             .filter(|(_, pool)| is_in_family(pool))
             .flat_map(|(n, pool)| self.pool_settings(family, n, pool))
             .collect();
+
         if has_several_pools {
             for setting in &mut settings {
                 let line = setting.line.unwrap_or(self.key_node.line);
                 setting.edit_site = EditSite::NotEditable(line, "more than one pool of this family");
             }
         }
+
         if settings.is_empty() {
             let edit_site = match pools_node {
                 None => self.new_key_site(|indent| format!("{indent}ipPools:\n{indent}- cidr: ")),
@@ -171,6 +178,7 @@ impl<'s> CalicoNetwork<'s, '_> {
                     EditSite::NotEditable(pools_node.line, "the pools are written in brackets")
                 }
             };
+
             settings.push(self.installation.absent_setting(
                 SettingKind::Cidr,
                 family,
@@ -178,6 +186,7 @@ impl<'s> CalicoNetwork<'s, '_> {
                 edit_site,
             ));
         }
+
         settings
     }
 
@@ -187,6 +196,7 @@ impl<'s> CalicoNetwork<'s, '_> {
             ("encapsulation", SettingKind::Encap),
             ("blockSize", SettingKind::BlockSize),
         ];
+
         let setting = |(key, kind): (&str, SettingKind)| {
             let field = format!("spec.calicoNetwork.ipPools[{index}].{key}");
             match pool.get(key) {
@@ -216,6 +226,7 @@ impl<'s> CalicoNetwork<'s, '_> {
         let autodetection_key =
             if family == Family::V4 { "nodeAddressAutodetectionV4" } else { "nodeAddressAutodetectionV6" };
         let field = format!("spec.calicoNetwork.{autodetection_key}");
+
         match self.network.get(autodetection_key) {
             None => {
                 let edit_site =
@@ -229,6 +240,7 @@ impl<'s> CalicoNetwork<'s, '_> {
                     }
                     _ => EditSite::NotEditable(map.line, "expected one key in it"),
                 };
+
                 let setting =
                     self.installation.present_setting(SettingKind::Autodetect, Some(family), &field, map);
                 Setting {

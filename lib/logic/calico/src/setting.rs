@@ -119,6 +119,7 @@ pub fn find_settings<'s>(stream: &'s Stream<'_>, include_ipv6: bool) -> Result<V
     if settings.is_empty() {
         return Err(Error::NotCalico);
     }
+
     for root in roots() {
         settings.extend(config_map::find_settings(stream, root));
     }

@@ -143,6 +143,7 @@ fn canonical_time(text: &str) -> String {
             Err(_) => return quoted(text),
         }
     };
+
     micros.map_or(NULL.to_owned(), |micros| {
         let mut time = String::new();
         time::write_rfc3339(micros.clamp(first, last), &mut time);

@@ -119,6 +119,7 @@ impl Topic {
                 status.problem = None;
             }
         }
+
         self.status.clone()
     }
 }
@@ -158,6 +159,7 @@ impl Follower<'_> {
         let commit_interval = Duration::from(sink.commit_interval());
         let [mut committed_at, mut checked_at, mut planned_at] = [Instant::now(); 3];
         self.add_tables()?;
+
         let mut consumer = self.open_consumer()?;
         self.set_goals()?;
         self.publish_offsets(&consumer);
@@ -172,6 +174,7 @@ impl Follower<'_> {
                 }
                 self.needs_consumer = true;
             }
+
             let is_planning = is_due(&mut planned_at, HEARTBEAT_INTERVAL);
             if !is_bounded {
                 self.reader.refresh()?;
@@ -183,6 +186,7 @@ impl Follower<'_> {
                     MIN_CHECK_INTERVAL.max(commit_interval * COMMITS_PER_CHECK),
                 ))?;
             }
+
             if self.needs_consumer {
                 consumer = self.open_consumer()?;
             }
@@ -194,9 +198,11 @@ impl Follower<'_> {
                 self.set_goals()?;
             }
         }
+
         if stop.is_requested() {
             return Err(Error::unavailable(CONTEXT, stop.reason()));
         }
+
         self.commit_changes(true)?;
         self.publish_offsets(&consumer);
         self.report(true)
@@ -213,6 +219,7 @@ impl Follower<'_> {
             self.copies.abort(&name);
             self.needs_consumer = true;
         }
+
         let mut new_topics = Vec::new();
         for table in state.tables.values().filter(|table| state.source.positions.contains_key(&table.topic)) {
             if let Some(topic) = self.topics.get_mut(&table.topic) {
@@ -229,6 +236,7 @@ impl Follower<'_> {
                 new_topics.push(table.topic.clone());
             }
         }
+
         for name in &new_topics {
             self.open_table(name)?;
         }
@@ -251,6 +259,7 @@ impl Follower<'_> {
         if self.is_in_group {
             return Ok(());
         }
+
         match (self.copies.state(name), self.topics.get_mut(name)) {
             (Err(error), _) => return self.stop_table(name, error),
             (Ok(stored), Some(topic)) if topic.table.as_ref().is_none_or(|table| table.stored != stored) => {
@@ -261,6 +270,7 @@ impl Follower<'_> {
             }
             _ => {}
         }
+
         Ok(())
     }
 
@@ -269,11 +279,13 @@ impl Follower<'_> {
         if self.options.stop.is_requested() || self.copies.check_connection().is_err() {
             return Err(error);
         }
+
         let Some(topic) = self.topics.get_mut(name) else { return Ok(()) };
         let problem = Some(Problem::from_error(&error, topic.status.problem.as_ref()));
         if problem != topic.status.problem || self.options.is_bounded {
             self.options.observer.warn(format!("{name} is stopped: {error}"));
         }
+
         self.needs_consumer |= topic.table.take().is_some();
         topic.status.problem = problem;
         topic.goal = None;
@@ -316,6 +328,7 @@ impl Follower<'_> {
             topic.next_offset = *start;
             topic.goal = topic.goal.map(|(position, offset)| (position, offset.min(*end)));
         }
+
         self.needs_consumer = false;
         self.received_at = Instant::now();
         let group = self.stream.pipeline.sink_group(self.options.sink);
@@ -334,6 +347,7 @@ impl Follower<'_> {
         if !self.has_goals() {
             self.received_at = Instant::now();
         }
+
         for (name, topic) in self.topics.iter_mut().filter(|(name, topic)| needs_goal(name, topic)) {
             let end = ends.get(&TopicPartition::new(name, 0)).copied();
             if end.is_some_and(|end| !topic.is_assigned || end < topic.next_offset) {
@@ -344,6 +358,7 @@ impl Follower<'_> {
             topic.goal = Some((positions[name], end.unwrap_or_default()));
             topic.check_goal();
         }
+
         Ok(())
     }
 
@@ -362,6 +377,7 @@ impl Follower<'_> {
                     let Some(topic) = self.topics.get_mut(name) else { continue };
                     topic.next_offset = offset + 1;
                     topic.is_at_eof = false;
+
                     let latest = topic.latest_snapshot;
                     let marks = Marks::read(&self.stream.name, message.headers());
                     self.with_table(name, |table, copies, keep| {
@@ -381,6 +397,7 @@ impl Follower<'_> {
                 other => _ = other.context(CONTEXT)?,
             }
         }
+
         self.topics.values_mut().for_each(Topic::check_goal);
         while self.topics.values().map(Topic::pending_bytes).sum::<usize>() >= MAX_PENDING_BYTES {
             let largest = self
@@ -394,6 +411,7 @@ impl Follower<'_> {
                 self.with_table(&largest, Table::flush)?;
             }
         }
+
         Ok(())
     }
 
@@ -406,6 +424,7 @@ impl Follower<'_> {
         let Some(Topic { table: Some(table), status, goal, .. }) = self.topics.get_mut(name) else {
             return Ok(());
         };
+
         let mut keep = |topic: &str, rejects| {
             self.writer.reject(self.options.sink.name(), topic, rejects, self.options.observer)?;
             self.writer.commit()
@@ -416,6 +435,7 @@ impl Follower<'_> {
         if stored_position(table) != before {
             status.problem = None;
         }
+
         if goal.is_some() || self.options.is_bounded {
             self.received_at = Instant::now();
         }
@@ -451,6 +471,7 @@ impl Follower<'_> {
         if self.is_in_group {
             return;
         }
+
         let offset = |(name, topic): (&String, &Topic)| {
             if !topic.is_assigned {
                 return None;
@@ -468,6 +489,7 @@ impl Follower<'_> {
         for topic in self.topics.values_mut() {
             topic.is_at_eof |= is_finished;
         }
+
         let mut copies = BTreeMap::new();
         for (name, topic) in &mut self.topics {
             // The comparison must not expect rows that it cannot see yet.
@@ -479,12 +501,14 @@ impl Follower<'_> {
                 "{name}: messages were deleted before they were read; the source will copy the table again"
             ));
         }
+
         let rejected: u64 = copies.values().map(|copy| copy.rejected).sum();
         let heartbeat = Heartbeat { at_ms: now_ms(), is_finished };
         self.writer
             .put(&Entry::Sink(self.options.sink.name().to_owned(), SinkState { heartbeat, copies }))?;
         self.writer.commit()?;
         self.reported_at = Instant::now();
+
         let counts = [
             ("capture_sink_in_total", "Messages read.", self.message_count as f64),
             ("capture_sink_rejected_total", "Rows rejected since the last snapshots.", rejected as f64),

@@ -80,11 +80,13 @@ fn former_steps(pipeline: &Pipeline, connection: &Connection) -> fault::Result<V
 
         let former = Capture { name: name.to_owned(), ..Capture::default() };
         let state = Stream::by_own_name(pipeline, &former, connection.clone())?.read_state()?;
+
         // Another program's topic may have such a name.
         if state.source.heartbeat.at_ms > 0 || state.source.log.is_some() || !state.failures.is_empty() {
             steps.push(FormerStep { name: former.name, state });
         }
     }
+
     Ok(steps)
 }
 
@@ -130,5 +132,6 @@ pub fn find_left_over_slots(
         finding.fix(format!("restore the step; or: {}", remove_command(&step.name, document)));
         findings.push(finding);
     }
+
     Ok(findings)
 }

@@ -62,6 +62,7 @@ impl Stream<'_> {
                 reason,
             );
         }
+
         let max = self.pipeline.watch.slot_max.unwrap_or(DEFAULT_SLOT_MAX);
         if let Some(bytes) = state.source.retained_bytes.filter(|bytes| *bytes > max.bytes) {
             report
@@ -71,6 +72,7 @@ impl Stream<'_> {
         for (name, table) in &state.tables {
             report.check_table(name, table);
         }
+
         let sinks: Vec<_> = sinks.map(Sink::name).collect();
         for sink in &sinks {
             report.check_sink(sink);
@@ -136,6 +138,7 @@ impl Report<'_> {
             self.stream.patience_ms().max(if is_finished && failure.is_none() { pause_ms } else { 0 });
         let age_ms = now_ms().saturating_sub(at_ms);
         let status = if age_ms > max_ms { Status::Fail } else { Status::Warn };
+
         match failure {
             Some((_, problem)) => {
                 self.add(&SILENT, status, step, &problem.message).fix.clone_from(&problem.fix);
@@ -164,6 +167,7 @@ impl Report<'_> {
             self.add(&LEFT_OVER, Status::Warn, &target, "the document no longer selects it").fix(command);
             return;
         }
+
         if matches!(table.phase, Phase::Dropped { problem: None, .. }) {
             self.add(
                 &LIMITED,
@@ -174,6 +178,7 @@ impl Report<'_> {
             .fix("drop them if nobody needs them");
             return;
         }
+
         let is_requested = self.state.requests.get(name).is_some_and(|id| *id != table.request);
         if let Some(problem) = table.phase.problem() {
             self.add_problem(&target, name, problem);
@@ -187,6 +192,7 @@ impl Report<'_> {
                 "the actions of its foreign keys wait for its next snapshot",
             );
         }
+
         self.add_rejects(&target, name, &table.topic, table.rejected);
         for note in &table.notes {
             self.add(&LIMITED, Status::Warn, &target, &note.message).fix.clone_from(&note.fix);
@@ -198,6 +204,7 @@ impl Report<'_> {
             return self.check_heartbeat(sink, Heartbeat::default());
         };
         self.check_heartbeat(sink, reported.heartbeat);
+
         for (name, table) in self.state.tables.iter().filter(|(_, table)| !table.phase.is_dropped()) {
             let target = format!("{sink}/{name}");
             let copy = reported.copies.get(&table.topic).cloned().unwrap_or_default();
@@ -221,6 +228,7 @@ impl Report<'_> {
                 .fix("start this step: copy-diff --follow");
             return;
         }
+
         self.check_heartbeat(&step, state.verifier.heartbeat);
         for (name, table) in state.tables.iter().filter(|(_, table)| !table.phase.is_dropped()) {
             for sink in sinks {
@@ -228,6 +236,7 @@ impl Report<'_> {
                 let comparison =
                     state.comparisons.get(&((*sink).to_owned(), name.clone())).cloned().unwrap_or_default();
                 let difference = table.verdicts.get(*sink).and_then(|verdict| verdict.difference.as_ref());
+
                 if let Some((_, keys)) =
                     difference.filter(|(found_at_ms, _)| Some(*found_at_ms) > comparison.proven_at_ms)
                 {

@@ -60,6 +60,7 @@ impl ResultFollower<'_> {
         let mut problems = BTreeMap::new();
         let mut row_count = 0;
         let mut marked_at = None::<Instant>;
+
         loop {
             let mut failure = None;
             let is_mark_due =
@@ -78,16 +79,19 @@ impl ResultFollower<'_> {
                     offsets: Offsets::new(),
                     row_count: &mut row_count,
                 };
+
                 let result = table.catch_up();
                 let offsets = table.offsets;
                 if self.stop.is_requested() {
                     return self.interrupted();
                 }
+
                 let problem = result.as_ref().err().map(ToString::to_string);
                 // No run resumes from these offsets, so a failure is not fatal.
                 if let Err(error) = publish_offsets(&consumer, &offsets, problem.as_deref()) {
                     self.observer.warn(format!("publishing the lag: {error}"));
                 }
+
                 let is_new = problems.insert(topic, problem.clone()).as_ref() != Some(&problem);
                 let Err(error) = result else {
                     copies.mark_fresh(
@@ -95,6 +99,7 @@ impl ResultFollower<'_> {
                     )?;
                     continue;
                 };
+
                 copies.abort(self.table.unwrap_or(topic));
                 copies.check_connection()?;
                 let unreported = if self.is_bounded {
@@ -108,9 +113,11 @@ impl ResultFollower<'_> {
                     self.observer.warn(error.to_string());
                 }
             }
+
             if self.is_bounded {
                 return failure.map_or(self.report(row_count, true), Err);
             }
+
             let pause = Duration::from(self.sink.commit_interval()).max(MIN_PAUSE);
             let started_at = Instant::now();
             while let Some(left) = pause.checked_sub(started_at.elapsed()) {
@@ -164,6 +171,7 @@ fn publish_offsets(consumer: &Consumer, offsets: &Offsets, problem: Option<&str>
             CommittedOffset { offset: *offset, metadata: metadata.clone().unwrap_or_default() },
         )
     };
+
     if offsets.is_empty() {
         return Ok(());
     }
@@ -203,6 +211,7 @@ impl Table<'_, '_> {
         let starts = self.cluster.start_offsets(&partitions).context(&context)?;
         let ends = self.cluster.end_offsets(&partitions).context(&context)?;
         self.offsets.clone_from(&starts);
+
         let mut stored = self.copies.state(name)?;
         let has_table = stored.is_some();
         let next_offset = |state: &CopyState, partition: &TopicPartition| {
@@ -212,6 +221,7 @@ impl Table<'_, '_> {
             state.topic_id != topic_id
                 || partitions.iter().any(|it| !(starts[it]..=ends[it]).contains(&next_offset(state, it)))
         });
+
         let has_gap = stored.is_none() && (has_table || starts.values().any(|start| *start > 0));
         if let Some(state) = &stored {
             self.offsets = partitions
@@ -219,12 +229,14 @@ impl Table<'_, '_> {
                 .map(|partition| (partition.clone(), next_offset(state, partition)))
                 .collect();
         }
+
         let ResultFollower { connection, stop, .. } = self.follower;
         let reader = Reader { connection, stop, context: &context, may_end_early: !(has_gap && has_table) };
         loop {
             let generation = stored.as_ref().map_or(0, |state| state.position.snapshot);
             let (batch, offsets) = reader.read(&self.offsets, &ends, generation)?;
             *self.row_count += batch.message_count;
+
             let base = if batch.generation == generation { stored } else { None };
             if base.is_none()
                 && (batch.generation > 0 && !batch.has_snapshot()
@@ -243,6 +255,7 @@ impl Table<'_, '_> {
             } else if base.is_none() && batch.generation == 0 && has_gap {
                 self.follower.observer.warn(format!("{name} lacks the results that have expired"));
             }
+
             let columns = batch.columns().or(base.as_ref().map(|base| base.columns.clone()));
             let state = CopyState {
                 position: Position { snapshot: batch.generation, number: 0 },
@@ -285,6 +298,7 @@ impl Table<'_, '_> {
             self.copies.begin_snapshot(name, columns)?;
             self.copies.append(name, &batch.rows().collect::<Vec<_>>())?
         };
+
         let Some((_, error)) = rejected.first() else { return Ok(()) };
         let column = error.field.as_ref().map_or_default(|name| format!("{name}: "));
         let reason = format!(

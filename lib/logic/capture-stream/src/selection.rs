@@ -71,6 +71,7 @@ impl<'a> Selection<'a> {
         for (entry, rules) in &capture.rules {
             resolver.assign_rules(entry, rules);
         }
+
         resolver.follow_inheritance();
         resolver.follow_renames(hidden, states);
         resolver.follow_shadows();
@@ -168,6 +169,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
         if named.is_some() || !wildcard::is_pattern(entry) {
             return named.into_iter().collect();
         }
+
         let pattern = unquote(entry);
         let is_match = |relation: &&Relation| {
             let local_pattern =
@@ -205,6 +207,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
             self.matches_of(relation).is_selected = true;
             return;
         }
+
         let tables: Vec<_> = self.find_all(entry).into_iter().filter(|relation| relation.is_table).collect();
         for table in &tables {
             self.matches_of(table).is_selected = true;
@@ -226,9 +229,11 @@ impl<'a, 'r> Resolver<'a, 'r> {
         if wildcard::is_pattern(pattern) {
             meant.extend(self.relations.iter().filter(|relation| nearly_matches(pattern, relation)));
         }
+
         for relation in excluded {
             self.matches_of(relation).exclusion.get_or_insert(entry);
         }
+
         meant.retain(|relation| self.matches_of(relation).exclusion.is_none());
         for relation in meant {
             self.doubt(relation, entry, &format!("`{entry}` does not match it, but may mean it"));
@@ -251,6 +256,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
         if !is_decided {
             self.matches_of(relation).doubt.get_or_insert_with(|| Problem::new(reason, fix));
         }
+
         !is_decided
     }
 
@@ -268,6 +274,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
             }
             return;
         };
+
         let patterns = self.selection.capture.tables.iter().filter(|entry| !entry.starts_with('!'));
         // A pattern selects a view or a partition that has rules.
         let is_selected = !relation.is_table
@@ -306,6 +313,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
                         &format!("its rows belong to {parent_name}, which `{entry}` hides"),
                     );
                 }
+
                 let Some(entry) = self.hiding_entry(child) else { continue };
                 let reason = format!("it has the rows of {name}, which `{entry}` hides");
                 if entry.starts_with('!') {
@@ -356,11 +364,13 @@ impl<'a, 'r> Resolver<'a, 'r> {
                 .get(&relation.name)
                 .is_some_and(|state| !state.topic.is_empty() && !state.phase.is_dropped())
         };
+
         let has_appeared = |relation: &Relation| {
             !relation.has_oid
                 && !states.is_empty()
                 && states.get(&relation.name).is_none_or(|state| state.phase.is_new())
         };
+
         let ids: Vec<_> = self.relations.iter().map(short_id).collect();
         for table @ HiddenTable { entry, name, id } in earlier {
             let is_hiding = capture.tables.contains(entry)
@@ -368,6 +378,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
             if !is_hiding {
                 continue;
             }
+
             let is_in_place = self.by_name.get(name).is_some_and(|relation| {
                 short_id(relation) == *id && self.inherited_entry(relation).is_some()
             });
@@ -385,6 +396,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
                     is_withheld |= self.doubt(relation, entry, &reason) && !is_in_place;
                 }
             }
+
             if is_withheld {
                 self.selection.hidden.push(table.clone());
             }
@@ -401,12 +413,14 @@ impl<'a, 'r> Resolver<'a, 'r> {
                 Some(HiddenTable { entry, name: table.name.clone(), id: short_id(table) })
             })
             .collect();
+
         // Tables that are hidden by their names come first, and partitions last.
         hidden.sort_by_key(|table| {
             (self.by_name.get(&table.name).is_some_and(|it| !it.is_table), wildcard::is_pattern(&table.entry))
         });
         self.selection.hidden.extend(hidden);
         self.selection.hidden.truncate(MAX_HIDDEN_TABLES);
+
         for relation in self.relations {
             let matches = self.matches.remove(&*relation.name).unwrap_or_default();
             let decision = match matches {
@@ -419,6 +433,7 @@ impl<'a, 'r> Resolver<'a, 'r> {
             };
             self.selection.tables.insert(relation.name.clone(), decision);
         }
+
         self.selection
     }
 }

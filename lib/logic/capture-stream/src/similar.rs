@@ -34,6 +34,7 @@ pub(crate) fn find_meant<'r>(entry: &str, relations: &'r [Relation]) -> Vec<&'r 
         Some(schema) if is_known_schema => relation.schema == schema,
         Some(schema) => name != "*" || is_similar_name(schema, &relation.schema),
     };
+
     let from_regex =
         entry.strip_suffix(".*").filter(|start| start.ends_with('_')).map(|start| format!("{start}*"));
     let is_known_start =

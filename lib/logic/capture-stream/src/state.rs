@@ -294,6 +294,7 @@ impl State {
             (Some((kind, _)), Some(json)) if KINDS.contains(&kind) => self.insert(decode(json, context)?),
             _ => {}
         }
+
         Ok(())
     }
 }
@@ -318,6 +319,7 @@ impl StateReader {
             Err(kafka::Error::NoSuchTopic(_)) => return Ok(None),
             result => result.context(&context)?,
         };
+
         let start = stream.cluster.start_offsets(&partitions).context(&context)?;
         let end = stream.cluster.settled_end_offsets(&partitions).context(&context)?;
         let consumer =
@@ -361,6 +363,7 @@ impl StateReader {
                 _ => {}
             }
         }
+
         for (key, value) in &latest {
             self.state.apply(&String::from_utf8_lossy(key), value.as_deref(), &self.context)?;
         }

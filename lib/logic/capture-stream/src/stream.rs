@@ -122,11 +122,13 @@ impl<'a> Stream<'a> {
         if matches!(self.cluster.topic(topic), Err(kafka::Error::NoSuchTopic(_))) {
             return Ok(None);
         }
+
         let start = self.cluster.start_offsets(&partitions).context(&context)?[&partitions[0]];
         let end = self.cluster.settled_end_offsets(&partitions).context(&context)?[&partitions[0]];
         if !(start..end).contains(&offset) {
             return Ok(if offset == end { Some(end) } else { None });
         }
+
         let offsets = BTreeMap::from([(partitions[0].clone(), offset)]);
         let consumer =
             Consumer::assigned(&self.connection, None, Isolation::Committed, &offsets).context(&context)?;
@@ -146,6 +148,7 @@ impl<'a> Stream<'a> {
                 _ => {}
             }
         }
+
         Ok(Some(next_offset))
     }
 
@@ -183,9 +186,11 @@ impl<'a> Stream<'a> {
             Err(kafka::Error::NoSuchTopic(_)) => {}
             result => return result.map(drop).context(context),
         }
+
         let brokers = self.cluster.broker_count().context(&context)?.min(3);
         let replicas = self.capture.replicas.or(brokers.try_into().ok()).unwrap_or(1);
         let topic = NewTopic { name: name.to_owned(), partitions: 1, replicas, config };
+
         match self.connection.admin().and_then(|admin| admin.create_topic(&topic)) {
             Ok(()) | Err(kafka::Error::TopicExists(_)) => {
                 self.cluster.wait_for_topic(name).map(drop).context(context)
@@ -276,6 +281,7 @@ impl<'a> Writer<'a> {
         let topic = Pipeline::reject_topic(topic);
         observer.warn(format!("{} rows go to {topic}; the first: {}", rejects.len(), first.error));
         self.stream.create_table_topic(&topic)?;
+
         for reject in rejects {
             let mut json = serde_json::to_vec(&reject).invalid(CONTEXT)?;
             if json.len() > MAX_REJECT_BYTES {
@@ -289,6 +295,7 @@ impl<'a> Writer<'a> {
                 ..OutgoingMessage::default()
             })?;
         }
+
         Ok(())
     }
 

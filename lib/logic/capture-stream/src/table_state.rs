@@ -223,6 +223,7 @@ mod stored_phase {
             has_cursor: matches!(phase, Phase::Polling { .. }),
             ..Fields::default()
         };
+
         match phase {
             Phase::Copying { partial, .. } => fields.partial.clone_from(partial),
             Phase::Dropped { at_ms, .. } => fields.dropped_at_ms = Some(*at_ms),

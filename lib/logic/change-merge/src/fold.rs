@@ -149,6 +149,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
     pub(crate) fn apply(&mut self, change: &Change<K>) -> Outcome {
         let mut age = self.age(change, &change.key);
         let has_row = self.has_row(&change.key);
+
         // A relay splits an update that changes its topic's key into a delete and an insert at the same position.
         // The target's key may be the same in both.
         let is_insert =
@@ -156,6 +157,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         if age == Age::Duplicate && is_insert && !has_row && change.age(self.floor) == Age::Newer {
             age = Age::Newer;
         }
+
         let mut is_applied = age >= Age::Tie;
         let mut row = None;
         if is_applied && let Some(after) = &change.after {
@@ -168,6 +170,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
                 return Outcome::LacksBase;
             }
         }
+
         let old_key =
             if change.old_key_removal == OldKeyRemoval::Unpaired { None } else { change.old_key.as_ref() };
         if let Some(old_key) = old_key.filter(|key| self.age(change, key) >= Age::Tie) {
@@ -178,19 +181,23 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             entry.version.copied =
                 if change.old_key_removal == OldKeyRemoval::Included { copied } else { None };
         }
+
         if !is_applied {
             return if age == Age::Older { self.explain_older(change) } else { Outcome::Unchanged };
         }
+
         let outcome = match (&row, has_row) {
             (None, false) if change.kind == Kind::Tombstone => return Outcome::Unchanged,
             (None, _) => Outcome::Deleted,
             (Some(_), false) if change.old_key.is_none() => Outcome::Inserted,
             (Some(_), _) => Outcome::Updated,
         };
+
         let entry = self.entry(&change.key);
         if entry.delete_one_of_two(change) {
             return outcome;
         }
+
         let copied = if change.old_key.is_none() { entry.copied_by(change) } else { None };
         let is_second_row = has_row
             && age == Age::Newer
@@ -210,6 +217,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         };
         let mut entries: Vec<_> = self.entries.into_iter().filter_map(with_order).collect();
         entries.sort_unstable_by_key(|(order, _, _)| *order);
+
         let write = |(_, key, entry): (_, K, Box<Entry<K>>)| {
             let Entry { version, row, line, is_moved, .. } = *entry;
             let row = if let Row::New(row) = row { Some(row) } else { None };
@@ -254,6 +262,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         {
             return None;
         }
+
         match &self.entries.get(base_key)?.row {
             Row::Absent => return None,
             Row::Stored => row.base = Some((base_key.clone(), change.unchanged.clone())),
@@ -265,6 +274,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
                 });
             }
         }
+
         Some(row)
     }
 
@@ -273,12 +283,14 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         if change.position.is_rewound_from(self.latest) {
             return Outcome::OtherLog;
         }
+
         let Some(entry) = self.entries.get(&change.key) else { return Outcome::Superseded };
         if change.kind == Kind::Snapshot {
             // All changes to a live row would have followed the snapshot.
             let is_new = self.new_snapshot.is_some_and(|snapshot| snapshot.compare(&change.position).is_eq());
             return if is_new && self.has_row(&change.key) { Outcome::OtherLog } else { Outcome::Superseded };
         }
+
         let missed_column = entry.version.copied.as_ref().and_then(|copied| {
             let is_unseen = copied.change.as_ref().is_none_or(|seen| seen.compare(&change.position).is_lt());
             let is_relevant = is_unseen && change.after.is_some() && change.age(self.floor) >= Age::Tie;
@@ -310,6 +322,7 @@ impl<K: PartialEq> Entry<K> {
         if !is_same_transaction {
             return false;
         }
+
         let Some(deleted_row) = change.deleted_row.as_deref() else {
             return false;
         };

@@ -54,6 +54,7 @@ pub fn row_identity(row: &str, columns: &[String]) -> Option<String> {
         }
     })
     .ok()?;
+
     let mut identity = Vec::new();
     for (name, value) in columns.iter().zip(fields) {
         identity.push(if identity.is_empty() { b'{' } else { b',' });
@@ -65,6 +66,7 @@ pub fn row_identity(row: &str, columns: &[String]) -> Option<String> {
             value => identity.extend_from_slice(json_text(value).as_bytes()),
         }
     }
+
     identity.push(b'}');
     if columns.is_empty() { None } else { String::from_utf8(identity).ok() }
 }
@@ -91,6 +93,7 @@ fn message_key_columns(line: &[u8]) -> Vec<String> {
         });
         found
     };
+
     let Some(key) = field(line, "key") else { return Vec::new() };
     let names = field_names(&key);
     let has_envelope = names.iter().all(|name| name == "schema" || name == "payload");

@@ -62,6 +62,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         if !self.tables.contains(&*change.table) {
             self.tables.insert(change.table.into_owned());
         }
+
         let is_unique = change.has_unique_position;
         let old_key = old_key.filter(|old_key| *old_key != key);
         let needs_delete = change.op == Op::Insert
@@ -93,6 +94,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         let kind = Kind::Tombstone;
         let unchanged = Vec::new();
         let position = Position::from_message(&line.text);
+
         self.push(Change {
             kind,
             key,
@@ -166,6 +168,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         if !self.pending.is_empty() {
             self.apply_pending(target)?;
         }
+
         let deferred_bytes: usize = self.deferred.iter().map(|change| change.line.text.len()).sum();
         let gives_up = is_last || self.deferred.len() > MAX_RECORDS || deferred_bytes > MAX_BYTES;
         for change in std::mem::take(&mut self.deferred) {
@@ -182,6 +185,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 self.deferred.push(change);
             }
         }
+
         Ok(())
     }
 
@@ -197,6 +201,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 self.counts(record.line().input).superseded += 1;
             }
         }
+
         for table in self.tables.drain() {
             state.record_table(&table);
         }
@@ -205,6 +210,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         {
             state.message_key = Some((key.clone(), position.clone()));
         }
+
         let mut has_new_snapshot = false;
         let records = self.take_records();
         let former_latest = state.latest.clone();
@@ -216,6 +222,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 state.latest.advance_to(&change.position);
             }
         }
+
         let mut run = Run::default();
         for record in records {
             match record {
@@ -231,10 +238,12 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 }
             }
         }
+
         self.apply_changes(target, run.changes, &state)?;
         if !has_new_snapshot {
             return Ok(());
         }
+
         let Some(snapshot) = self.new_snapshot.as_ref() else { return Ok(()) };
         if !former_latest.has_gtid() && snapshot.compare(&former_latest).is_lt() {
             target.warn(
@@ -247,6 +256,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 "db-extract --resnapshot replaces all rows",
             );
         }
+
         Ok(())
     }
 
@@ -255,6 +265,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         self.pending_bytes = 0;
         let mut records = std::mem::take(&mut self.pending);
         records.splice(..0, self.deferred.drain(..).map(Record::Change));
+
         let records = pair::merge_halves(records, |delete| self.counts(delete.input).deleted += 1);
         let is_sortable_move = |change: &&Change<K>| {
             change.moved_key().is_some() && change.old_key_removal == OldKeyRemoval::Included
@@ -263,6 +274,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         if moves.is_empty() {
             return records;
         }
+
         // Debezium's delete of the old key would remove the row before the insert can copy from it. The insert
         // deletes it too.
         let halves: HashSet<_> =
@@ -287,15 +299,18 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         if changes.is_empty() {
             return Ok(());
         }
+
         let keys = distinct(changes.iter().flat_map(|change| change.old_key.iter().chain([&change.key])));
         let base_keys = distinct(changes.iter().filter_map(|change| change.base_key()));
         let mut is_rejected = vec![false; changes.len()];
+
         loop {
             let blocked_keys = self.deferred.iter().map(|change| change.key.clone()).collect();
             let stored = target.fetch(&keys, &base_keys)?;
             let mut fold = Fold::new(keys.len(), stored, state, self.new_snapshot.as_ref(), blocked_keys);
             let outcomes: Vec<_> = changes.iter().map(|change| fold.apply(change)).collect();
             let writes = fold.into_writes();
+
             // A run that ends at a rejection must leave the evidence, so that the next one ends there too.
             for ((change, outcome), is_rejected) in changes.iter().zip(&outcomes).zip(&mut is_rejected) {
                 if let Some(error) = rejection(outcome)
@@ -305,6 +320,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                     *is_rejected = true;
                 }
             }
+
             if !T::CAN_CONFLICT {
                 self.count_outcomes(changes, outcomes, &is_rejected);
                 return target.write(writes, state).map(drop);
@@ -346,6 +362,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         if position.is_rewound_from(&state.latest) {
             return self.reject(target, line, other_log_error());
         }
+
         match state.floor.age_of_change(position, position.has_offset()) {
             Age::Older => self.counts(line.input).superseded += 1,
             Age::Duplicate => self.counts(line.input).unchanged += 1,
@@ -354,9 +371,11 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                     let error = RowError { rule: Some("truncate"), ..RowError::whole_row(reason) };
                     return self.reject(target, line, error);
                 }
+
                 state.record_truncate(position);
                 target.truncate(position, state)?;
                 self.counts(line.input).deleted += 1;
+
                 for change in std::mem::take(&mut self.deferred) {
                     if change.position.compare(position).is_le() {
                         self.counts(change.line.input).superseded += 1;
@@ -366,6 +385,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 }
             }
         }
+
         Ok(())
     }
 

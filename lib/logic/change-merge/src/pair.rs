@@ -19,6 +19,7 @@ pub(crate) fn merge_halves<K: Eq + Hash>(
     if inserts_by_delete.is_empty() {
         return records;
     }
+
     let order = order_by_keys(&records, &inserts_by_delete);
     let mut records: Vec<_> = records.into_iter().map(Some).collect();
     for (delete, insert) in inserts_by_delete {
@@ -29,6 +30,7 @@ pub(crate) fn merge_halves<K: Eq + Hash>(
             insert.old_key_removal = OldKeyRemoval::Paired(Box::new(delete.position));
         }
     }
+
     order.into_iter().filter_map(|index| records[index].take()).collect()
 }
 
@@ -40,6 +42,7 @@ fn find_pairs<K: Eq + Hash>(records: &[Record<K>]) -> HashMap<usize, usize> {
     if changes().all(|(_, change)| change.old_key_removal != OldKeyRemoval::Unpaired) {
         return pairs;
     }
+
     // The halves with the same two keys are paired in their order, also where the insert has all its values.
     let mut halves: HashMap<_, [Vec<usize>; 2]> = HashMap::new();
     for (index, change) in changes() {
@@ -47,6 +50,7 @@ fn find_pairs<K: Eq + Hash>(records: &[Record<K>]) -> HashMap<usize, usize> {
             halves.entry(keys).or_default()[usize::from(change.after.is_some())].push(index);
         }
     }
+
     let complete = halves.into_values().filter(|[deletes, inserts]| deletes.len() == inserts.len());
     let mut candidates: HashMap<_, _> =
         complete.flat_map(|[deletes, inserts]| inserts.into_iter().zip(deletes)).collect();
@@ -63,6 +67,7 @@ fn find_pairs<K: Eq + Hash>(records: &[Record<K>]) -> HashMap<usize, usize> {
         };
         pairs.extend(candidates.remove(&index).or(adjacent).filter(is_delete).map(|delete| (delete, index)));
     }
+
     pairs
 }
 
@@ -78,6 +83,7 @@ fn order_by_keys<K: Eq + Hash>(
         let previous = record.as_change().and_then(|change| last_by_key.insert(&change.key, node(index)));
         predecessors[node(index)].extend(previous);
     }
+
     let mut order = Vec::with_capacity(records.len());
     let mut is_visited = vec![false; records.len()];
     for start in (0..records.len()).map(node) {
@@ -93,5 +99,6 @@ fn order_by_keys<K: Eq + Hash>(
             }
         }
     }
+
     order
 }

@@ -32,6 +32,7 @@ pub(crate) fn by_position<K: Eq + Hash>(records: Vec<Record<K>>) -> Vec<Record<K
         };
         places.push((place, index));
     }
+
     let is_before = |a: &(Option<&Position>, usize), b: &(Option<&Position>, usize)| match (a.0, b.0) {
         (Some(a), Some(b)) => a.compare(b).is_lt(),
         (a, b) => a.is_none() && b.is_some(),
@@ -46,12 +47,14 @@ fn merge_sort<T>(mut items: Vec<T>, is_before: &impl Fn(&T, &T) -> bool) -> Vec<
     if items.len() < 2 {
         return items;
     }
+
     let mut sorted = Vec::with_capacity(items.len());
     let mut right = merge_sort(items.split_off(items.len() / 2), is_before).into_iter().peekable();
     for item in merge_sort(items, is_before) {
         sorted.extend(std::iter::from_fn(|| right.next_if(|other| is_before(other, &item))));
         sorted.push(item);
     }
+
     sorted.extend(right);
     sorted
 }

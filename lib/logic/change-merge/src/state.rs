@@ -67,10 +67,12 @@ impl State {
         if let Some(version) = json["version"].as_u64().filter(|version| *version > FORMAT_VERSION) {
             return Err(StateError::Newer(version));
         }
+
         let stored: StoredState = serde_json::from_value(json).map_err(|_| StateError::Damaged)?;
         let snapshots = stored.snapshots.iter().map(|text| text.parse()).collect();
         let latest = stored.latest.map_or(Ok(Position::default()), |text| text.parse());
         let announcements = stored.announcements.iter().filter_map(|text| text.parse().ok()).collect();
+
         match (snapshots, stored.truncated.parse(), latest) {
             (Ok(snapshots), Ok(floor), Ok(latest)) => Ok(Self {
                 tables: stored.tables,
@@ -184,6 +186,7 @@ impl State {
         let unqualified = |name: &'_ str| name.rsplit('.').next().unwrap_or_default().to_owned();
         let is_other = |table: &&String| unqualified(table) != unqualified(&truncate.table);
         let name = &truncate.table;
+
         match self.tables.iter().find(is_other).filter(|_| !name.is_empty()) {
             Some(table) => Err(format!(
                 "{name} was truncated, but the target has rows of {table}: the record does not say which rows to delete"

@@ -50,10 +50,12 @@ impl Memory {
                 Event::Tombstone { key: text } => merger.push_tombstone(key(Some(&text)).unwrap(), line),
                 Event::Ignored => merger.counts(0).unchanged += 1,
             }
+
             if (index + 1) % batch_size == 0 {
                 merger.flush(self, false)?;
             }
         }
+
         merger.flush(self, true)?;
         let counts = *merger.counts(0);
         let applied = counts.inserted + counts.updated + counts.deleted;
@@ -97,6 +99,7 @@ impl Target for Memory {
             });
             self.keys.insert(write.key, (write.version.to_string(), row));
         }
+
         Ok(true)
     }
 
@@ -144,6 +147,7 @@ fn history(statements: &[Statement], omits_long_values: bool) -> (Vec<Value>, BT
         let new_id =
             if kind < 8 && table.contains_key(&id) && !table.contains_key(&other_id) { other_id } else { id };
         let mut row = json!({"id": new_id, "n": lsn, "long": lsn * 10});
+
         match (kind, table.remove(&id)) {
             (19, _) => {
                 table.clear();
@@ -165,6 +169,7 @@ fn history(statements: &[Statement], omits_long_values: bool) -> (Vec<Value>, BT
             }
         }
     }
+
     (records, table)
 }
 
@@ -364,6 +369,7 @@ fn flatten(records: &[Value]) -> Vec<Value> {
             "key": key(id), "headers": headers, "value": value,
         }));
     };
+
     for record in records {
         let old_id = &record["before"]["id"];
         let id = &record["after"]["id"];
@@ -371,6 +377,7 @@ fn flatten(records: &[Value]) -> Vec<Value> {
         if after.is_object() && after.get("long").is_none() {
             after["long"] = "__debezium_unavailable_value".into();
         }
+
         if id.is_null() {
             send(old_id, None, Value::Null);
         } else if old_id.is_null() || old_id == id {
@@ -380,6 +387,7 @@ fn flatten(records: &[Value]) -> Vec<Value> {
             send(id, Some(("__debezium.oldkey", old_id)), after);
         }
     }
+
     messages
 }
 
@@ -412,6 +420,7 @@ fn debezium_may_give_two_rows_the_same_deferrable_key_inside_a_transaction() {
     let swap =
         [change(10, "d", 1, "a"), change(10, "c", 2, "a"), change(11, "d", 2, "b"), change(11, "c", 1, "b")];
     let twin = [change(20, "c", 1, "twin"), change(21, "d", 1, "twin")];
+
     let expected = BTreeMap::from([(1, json!({"id": 1, "name": "b"})), (2, json!({"id": 2, "name": "a"}))]);
     let all = [&inserts[..], &swap, &twin].concat();
     let mut target = Memory::default();

@@ -16,6 +16,7 @@ pub(crate) fn cast(json: &str, target: &Cast) -> Result<Option<String>, String> 
     if kind == JsonKind::Nested && *target != Cast::Text {
         return Err(format!("{} is not {target}", kind.description()));
     }
+
     let unquoted_text = unquote(json).ok_or("an invalid escape in its text")?;
     match target {
         Cast::Int => cast_int(json, kind, &unquoted_text),
@@ -50,10 +51,12 @@ fn cast_int(json: &str, kind: JsonKind, raw: &str) -> Result<Option<String>, Str
     if split_canonical(raw).is_some_and(|(integer, fraction)| fraction.is_empty() && integer.len() < 19) {
         return Ok(if raw == json { None } else { Some(raw.to_owned()) });
     }
+
     let not_an_integer = || format!("`{}` is not a whole number", abbreviate(raw));
     if kind == JsonKind::Bool {
         return Err(not_an_integer());
     }
+
     let integer = Decimal::parse(raw).filter(Decimal::is_integer).and_then(|number| number.with_scale(0));
     let number: i64 = match integer {
         Some(integer) => integer
@@ -79,6 +82,7 @@ fn cast_decimal(
     {
         return Ok(if raw == json { None } else { Some(raw.to_owned()) });
     }
+
     let number = if kind == JsonKind::Bool { None } else { Decimal::parse(raw) };
     let mut number = number.ok_or_else(|| format!("`{}` is not a number", abbreviate(raw)))?;
     if let Some((precision, scale)) = digits {
@@ -93,6 +97,7 @@ fn cast_decimal(
             .with_scale(usize::from(scale))
             .ok_or_else(|| format!("`{}` has more than {scale} digits after the point", abbreviate(raw)))?;
     }
+
     let converted_json = number.to_string();
     Ok(if converted_json == json { None } else { Some(converted_json) })
 }
@@ -139,6 +144,7 @@ fn parse_with_format(format: &str, raw: &str) -> Option<DateTime> {
     {
         return convert_to_utc(Offset::UTC.to_datetime(time), None);
     }
+
     let date = parsed_time.to_date().ok()?;
     convert_to_utc(parsed_time.to_datetime().unwrap_or_else(|_| date.at(0, 0, 0, 0)), parsed_time.offset())
 }
@@ -249,6 +255,7 @@ mod tests {
                 "{json} {kind}"
             );
         }
+
         for (invalid, kind) in [
             ("\"yesterday\"", "timestamp"),
             ("1767323045", "timestamp"),

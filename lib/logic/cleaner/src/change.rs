@@ -63,6 +63,7 @@ impl ChangeFormat {
         if record.is_tombstone() {
             return Some(Self { op: Op::Delete, is_native: false, is_flattened: false, envelope_path: None });
         }
+
         let json = record.json();
         let change = change::read(json.as_bytes())?;
         Some(Self {
@@ -105,6 +106,7 @@ impl Change {
                 Row::parse(layers.last().unwrap_or(record).field(name)?.as_bytes()).ok()?.into_owned();
             layers.push(layer);
         }
+
         let envelope = layers.last().unwrap_or(record);
         if format.is_flattened {
             let (markers, row) = Markers::split(envelope);
@@ -112,6 +114,7 @@ impl Change {
             let json_nulls = JsonNulls::default();
             return Some(Self { format, layers, before, after, markers, json_nulls, parse_error: None });
         }
+
         let row_images = ["before", "after"].map(|name| envelope.field(name));
         if row_images == [None, None]
             && !format.is_tombstone()
@@ -119,6 +122,7 @@ impl Change {
         {
             return None;
         }
+
         let mut parse_error = None;
         let [before, mut after] = row_images.map(|json| {
             let row = Row::parse(json.filter(|json| *json != "null")?.as_bytes()).map(Row::into_owned);
@@ -128,6 +132,7 @@ impl Change {
             }
             row.ok()
         });
+
         if format.is_native
             && let Some(after) = after.as_mut()
         {
@@ -137,6 +142,7 @@ impl Change {
                 after.set_field(name, UNAVAILABLE_VALUE.to_owned());
             }
         }
+
         let json_nulls = if format.is_native { JsonNulls::read(envelope) } else { JsonNulls::default() };
         Some(Self { format, layers, before, after, markers: Markers::default(), json_nulls, parse_error })
     }
@@ -202,6 +208,7 @@ impl Change {
         if let Some(before) = self.before {
             envelope.set_field("before", before.json());
         }
+
         let Some(mut after) = self.after else {
             if self.format.op == Op::Delete
                 && envelope.field("after").is_some_and(|json| json.starts_with('{'))
@@ -212,6 +219,7 @@ impl Change {
             }
             return;
         };
+
         if self.format.is_native {
             let unchanged_fields = after.fields.extract_if(.., |field| field.json == UNAVAILABLE_VALUE);
             let unchanged_names: Vec<_> = unchanged_fields.map(|field| quoted(&field.name)).collect();
@@ -260,6 +268,7 @@ impl KnownColumns {
         if change.format.is_flattened && (flattened::is_marker(name) || is_position) {
             return record.field(name).is_some();
         }
+
         let mut rows = change.after.iter().chain(&change.before);
         if self.names.contains(name) || rows.any(|row| row.field(name).is_some()) {
             return false;
@@ -271,12 +280,14 @@ impl KnownColumns {
                 && !change.format.is_flattened
                 && matches!(name, "before" | "after" | "unchanged" | "json_nulls");
         }
+
         if !path.nested_names().is_empty() {
             return self.has_seen_complete_row
                 || path.names().any(|name| matches!(name, "before" | "after"))
                 || change.format.is_tombstone()
                 || record.get(path).is_ok_and(|found| found.is_some());
         }
+
         match rule {
             Rule::Default(_) => false,
             Rule::Mask(_) | Rule::Hash(_) => {

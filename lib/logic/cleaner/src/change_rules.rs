@@ -15,6 +15,7 @@ pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Resu
     if let Some(error) = &change.parse_error {
         return Err(error.clone());
     }
+
     let op = change.format.op;
     if let Rule::Dedupe(dedupe) = &step.rule
         && op != Op::Insert
@@ -24,6 +25,7 @@ pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Resu
         }
         return Ok(Verdict::Passed);
     }
+
     if let Some(after) = &mut change.after
         && apply_to_after(step, after, now)? == Verdict::Filtered
     {
@@ -39,9 +41,11 @@ pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Resu
         // Consumers may already have the row, and would keep it forever without a delete.
         change.turn_into_delete();
     }
+
     if let Some(after) = &change.after {
         change.json_nulls.follow(&step.rule, after);
     }
+
     apply_to_before(step, change, now)?;
     Ok(Verdict::Passed)
 }
@@ -61,10 +65,12 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
     {
         return schema.validate(row.json().as_bytes(), &unavailable_columns).map(|()| Verdict::Passed);
     }
+
     if !uses_unavailable_value {
         step.inspect(row, ColumnEvidence::Complete)?;
         return step.apply(row, now);
     }
+
     let missing_value_error = |path: &FieldPath| {
         Err(Violation::in_field(
             path,
@@ -108,11 +114,13 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
                     return missing_value_error(target_path);
                 }
             }
+
             if let Some(target_path) =
                 dependent_fields.iter().find(|target_path| !target_path.nested_names().is_empty())
             {
                 return missing_value_error(target_path);
             }
+
             step.apply(row, now)?;
             for target_path in &dependent_fields {
                 row.set_field(target_path.top_level_name(), UNAVAILABLE_VALUE.to_owned());
@@ -134,6 +142,7 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
         }
         _ => {}
     }
+
     Ok(Verdict::Passed)
 }
 
@@ -191,5 +200,6 @@ pub(crate) fn apply_to_partial(
         }
         _ => {}
     }
+
     Ok(())
 }

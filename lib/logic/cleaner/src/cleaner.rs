@@ -127,6 +127,7 @@ impl Cleaner {
             |step: &Step| step.paths.iter().any(|path| MESSAGE_FIELDS.contains(&path.top_level_name()));
         let mirror_steps =
             steps.iter().map(|step| mirror_step(step, &steps)).collect::<fault::Result<_>>()?;
+
         let value_schema = SchemaRewriter::new(steps.iter().map(|step| &step.rule));
 
         Ok(Self {
@@ -200,6 +201,7 @@ impl Cleaner {
                 _ = fields.add_field("jq", &path.to_string());
             }
         }
+
         fields
     }
 
@@ -273,6 +275,7 @@ impl Cleaner {
                 guard.inspect_rejected(record, after);
             }
         }
+
         let hidden_paths = self.hidden_fields.paths();
         let is_reachable = |row: &Row| {
             hidden_paths.iter().all(|path| {
@@ -349,6 +352,7 @@ impl Cleaner {
         if self.is_for_values && record.is_tombstone() {
             return self.clean_message(record, None);
         }
+
         let is_plain_message =
             self.is_for_values && record.is_message() && ChangeFormat::detect(record).is_none();
         let value = if is_plain_message {
@@ -392,6 +396,7 @@ impl Cleaner {
         if let Some(change) = &change {
             self.known_columns.record_names(change);
         }
+
         let message =
             outer.as_deref().map_or_else(|| if record.is_message() { Some(&*record) } else { None }, Some);
         let has_row_key = change.as_ref().is_some_and(|change| self.may_hide_row_key(change));
@@ -400,6 +405,7 @@ impl Cleaner {
         } else {
             MessageParts::default()
         };
+
         let verdict = self.apply_steps(record, change, &mut parts, outer.is_some());
         if verdict == Ok(Verdict::Passed) {
             for part in &mut parts.parts {
@@ -411,6 +417,7 @@ impl Cleaner {
                 None => {}
             }
         }
+
         for step in &mut self.steps {
             step.finish_record(verdict == Ok(Verdict::Passed));
         }
@@ -434,6 +441,7 @@ impl Cleaner {
         } else {
             change.as_ref().and_then(|change| change.schema(record))
         });
+
         for index in 0..self.steps.len() {
             let step = &mut self.steps[index];
             let mirror = self.mirror_steps[index].as_mut();
@@ -443,6 +451,7 @@ impl Cleaner {
             let is_for_row = change
                 .as_ref()
                 .is_some_and(|change| !self.known_columns.is_for_envelope(step, record, change));
+
             if is_value && is_tombstone {
                 parts.apply(step, &[], decimals, now).map_err(named)?;
             } else if is_for_row && let Some(change) = change.as_mut() {
@@ -465,6 +474,7 @@ impl Cleaner {
                 if !(sees_parts && names_parts) {
                     parts.apply(step, &[], [&[], &[]], now).map_err(named)?;
                 }
+
                 // A rule may copy the key into the row, so it must see the cleaned one.
                 let written = if sees_parts {
                     parts.write_back(record);
@@ -472,12 +482,14 @@ impl Cleaner {
                 } else {
                     None
                 };
+
                 self.has_used_envelope |= change.is_some();
                 if apply_to_record(step, mirror, record, &mut change, now).map_err(named)?
                     == Verdict::Filtered
                 {
                     return Ok(Verdict::Filtered);
                 }
+
                 if written
                     .is_some_and(|written| names_parts && !is_tombstone || written != key_and_headers(record))
                 {
@@ -492,6 +504,7 @@ impl Cleaner {
                 }
             }
         }
+
         let is_change = change.is_some() && !is_tombstone;
         if let Some(mut change) = change {
             change.rewrite_schema(record, &mut self.value_schema);
@@ -516,18 +529,21 @@ fn apply_to_record(
     if let Some(mirror) = mirror {
         change_rules::apply_to_before(mirror, &mut unwrapped_change, now)?;
     }
+
     let format = unwrapped_change.format;
     let kept_markers = if format.is_flattened && matches!(step.rule, Rule::Keep(_)) {
         Some(unwrapped_change.markers.clone())
     } else {
         None
     };
+
     let json_nulls = unwrapped_change.json_nulls.clone();
     unwrapped_change.write_back(record);
     step.inspect(
         record,
         if format.op == Op::Insert { ColumnEvidence::Complete } else { ColumnEvidence::None },
     )?;
+
     let verdict = step.apply(record, now)?;
     if let Some(markers) = kept_markers {
         *change = Change::unwrap_envelope(record, format);
@@ -536,10 +552,12 @@ fn apply_to_record(
         }
         return Ok(verdict);
     }
+
     let previous_format = Some(format).filter(|format| !format.is_tombstone() && !format.is_flattened);
     *change = ChangeFormat::detect(record)
         .or(previous_format)
         .and_then(|format| Change::unwrap_envelope(record, format));
+
     // The list belongs to the values of `after`, so `keep` need not name it.
     if let Some(change) = change
         && matches!(step.rule, Rule::Keep(_))
@@ -570,6 +588,7 @@ fn mirror_step(step: &Step, steps: &[Step]) -> fault::Result<Option<Step>> {
     {
         return Ok(None);
     }
+
     let rule = match &step.rule {
         Rule::Mask(ends) => Rule::Mask(ends.values().map(|end| (column.clone(), *end)).collect()),
         Rule::Hash(hash) => Rule::Hash(Hash { fields: vec![column], key: hash.key.clone() }),

@@ -65,6 +65,7 @@ impl<'a> ColumnTrace<'a> {
                 Error::invalid(CONTEXT, message).hint("keep the columns of the key, or use `hash` for them")
             );
         }
+
         let mut warnings = Vec::new();
         for (rule, path, name) in &trace.unmatched {
             let is_meant = |column: &&str| {
@@ -73,6 +74,7 @@ impl<'a> ColumnTrace<'a> {
                 // A slash confirms a name.
                 is_similar_name(name, column) || !path.is_rare() && (is_related || is_renamed)
             };
+
             let plain_columns = trace.columns.iter().filter(|column| column.treatment.is_none());
             let meant = plain_columns.map(|column| column.name).find(is_meant);
             let question = meant.map_or_default(|column| format!("did you mean {column}? "));
@@ -90,8 +92,10 @@ impl<'a> ColumnTrace<'a> {
             if may_expose {
                 return Err(Error::invalid(CONTEXT, message).hint(hint));
             }
+
             warnings.push(Warning::with_hint(message, hint));
         }
+
         Ok(warnings)
     }
 
@@ -108,6 +112,7 @@ impl<'a> ColumnTrace<'a> {
             .into_iter()
             .chain([("left out", left_out.collect())])
             .filter(|(_, names)| !names.is_empty());
+
         let jq = if self.has_jq { Some("what `jq` changes is not shown".to_owned()) } else { None };
         groups
             .map(|(label, names)| format!("{label}: {}", names.join(", ")))
@@ -171,6 +176,7 @@ impl<'a> ColumnTrace<'a> {
                 self.unmatched.push((rule, path, name));
             }
         }
+
         // Whether the rule names all of a column, or only fields in it.
         let reach = |column: &Column| {
             fields
@@ -186,6 +192,7 @@ impl<'a> ColumnTrace<'a> {
                 column.treatment = treatment.or(column.treatment);
             }
         };
+
         match rule {
             Rule::Mask(_) => mark(Some("masked")),
             Rule::Hash(_) => mark(Some("hashed")),
@@ -206,6 +213,7 @@ impl<'a> ColumnTrace<'a> {
                     let column = self.find(name)?;
                     Some((to, Column { origin: if is_whole { column.origin } else { None }, ..*column }))
                 };
+
                 let moved: Vec<_> = pairs.filter_map(moved).collect();
                 self.columns.retain(|column| is_copy || reach(column) != Some(true));
                 for (to, column) in moved {

@@ -113,6 +113,7 @@ impl RuleScope {
             }
             depth = 1;
         }
+
         depth += path.names().skip(depth).take_while(is_wrapper).count();
 
         let Some(column) = path.skip(depth) else { return Target::Row };
@@ -297,6 +298,7 @@ mod tests {
         let unchanged = Some(r#"{"columns":{"id":"int","card":"int"},"key":["id"]}"#);
         let masked = Some(r#"{"columns":{"id":"int","card":"string"},"key":["id"]}"#);
         let only_key = Some(r#"{"columns":{"id":"int"},"key":["id"]}"#);
+
         for (rules, scope, expected) in [
             ("mask: {card: 4}", RuleScope::Row, masked),
             ("mask: {after.card: 4}", RuleScope::Row, masked),

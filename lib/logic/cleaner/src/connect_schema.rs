@@ -41,10 +41,12 @@ impl SchemaRewriter {
         if text == self.last_schema {
             return;
         }
+
         text.clone_into(&mut self.last_schema);
         let original: Value = serde_json::from_str(text).unwrap_or_default();
         let mut schema = original.clone();
         self.decimals = vec![decimal_columns(&mut schema)];
+
         for edit in &self.edits {
             let is_key = !has_row_images(&schema);
             for columns in column_lists(&mut schema) {
@@ -90,6 +92,7 @@ impl Edit {
                 .collect(),
             _ => Vec::new(),
         };
+
         // A template with fields of the envelope writes to the envelope.
         let is_in_envelope = |path: &&FieldPath| {
             ENVELOPE_FIELDS.contains(&path.top_level_name()) || column_in("after", path).is_some()

@@ -31,6 +31,7 @@ pub(crate) fn decode<'a, 'r>(
             }
         }
     }
+
     decoded
 }
 
@@ -57,6 +58,7 @@ pub(crate) fn restore<'r>(
             }
         }
     }
+
     Ok(())
 }
 

@@ -123,6 +123,7 @@ impl DedupeState {
         if let Some(stored) = &mut self.stored {
             stored.insert(age.number, &key);
         }
+
         self.order.insert(age, key);
         self.written_rows += 1;
 
@@ -231,10 +232,12 @@ mod tests {
             was_new
         };
         assert!(is_new("a", "10:00:00"));
+
         assert!(!is_new("a", "10:10:00"));
         assert!(!is_new("a", "09:50:00"));
         assert!(is_new("a", "10:10:01"));
         assert!(!is_new("a", "10:20:01"));
+
         // This is close to the first row's time, but that time was replaced by the later one.
         assert!(is_new("a", "09:59:59"));
         assert!(!is_new("a", "10:15:00"));
@@ -266,6 +269,7 @@ mod tests {
             assert!(state.keys.len() <= 2);
             assert_eq!(state.has_overflowed, n > 1);
         }
+
         assert!(!state.check_key("8".into(), Some("2026-01-01T00:00:00".parse().unwrap())));
         assert!(state.check_key("6".into(), Some("2026-01-01T00:00:00".parse().unwrap())));
     }

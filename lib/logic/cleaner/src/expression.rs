@@ -53,11 +53,13 @@ impl JqExpression {
                 probe_results.push(Row::parse(&result)?.into_owned());
             }
         }
+
         let Some(mut independent_row) = probe_results.first().cloned() else {
             return Err(Violation::in_row(
                 "no result for the row or key of this change, which may lack columns",
             ));
         };
+
         let mut dependent_fields = Vec::new();
         for field in probe_results.iter().flat_map(|result| &result.fields) {
             let is_constant =
@@ -66,6 +68,7 @@ impl JqExpression {
                 dependent_fields.push(field.name.to_string());
             }
         }
+
         for name in &dependent_fields {
             independent_row.remove(name);
         }
@@ -91,10 +94,12 @@ fn top_level_chars(text: &str) -> Vec<(usize, char)> {
             }
             continue;
         }
+
         let is_keyword = |word: &str| {
             text[index..].strip_prefix(word).is_some_and(|rest| !rest.starts_with(is_identifier_char))
                 && !text[..index].ends_with(|c| is_identifier_char(c) || c == '.' || c == '$')
         };
+
         if matches!(c, '"' | '(' | '[' | '{') || is_keyword("if") {
             open_delimiters.push(c);
         } else if matches!(c, ')' | ']' | '}') || open_delimiters.last() == Some(&'i') && is_keyword("end") {
@@ -103,6 +108,7 @@ fn top_level_chars(text: &str) -> Vec<(usize, char)> {
             positions.push((index, c));
         }
     }
+
     positions
 }
 
@@ -113,6 +119,7 @@ fn split_stages(text: &str) -> Vec<&str> {
     if outer_chars.iter().any(|(_, c)| matches!(c, ';' | '#')) {
         return vec![text];
     }
+
     let mut stages = Vec::new();
     let mut start = 0;
     for (index, _) in
@@ -121,6 +128,7 @@ fn split_stages(text: &str) -> Vec<&str> {
         stages.push(text[start..index].trim());
         start = index + 1;
     }
+
     stages.push(text[start..].trim());
     stages
 }
@@ -164,6 +172,7 @@ pub(crate) fn field_changes(text: &str) -> Option<FieldChanges> {
             }
         }
     }
+
     Some(changes)
 }
 
@@ -213,6 +222,7 @@ fn find_read_paths(text: &str) -> Vec<FieldPath> {
         {
             continue;
         }
+
         let end = remaining_text.find(|c| !is_identifier_char(c) && c != '.').unwrap_or(remaining_text.len());
         let path = remaining_text[..end].trim_end_matches('.');
         let following_text = remaining_text[end..].trim_start();
@@ -223,11 +233,13 @@ fn find_read_paths(text: &str) -> Vec<FieldPath> {
             .is_some_and(|start| !start.ends_with(|c| is_identifier_char(c) || matches!(c, ']' | ')' | '?')))
             || preceding_text.ends_with("has(\"")
             || preceding_text.trim_end().ends_with(['{', ',']) && following_text.starts_with([',', '}']);
+
         let is_entry = matches!(path, "key" | "value") && text.contains("_entries");
         if is_read && !is_assigned && !is_entry {
             read_paths.extend(path.parse::<FieldPath>());
         }
     }
+
     read_paths
 }
 

@@ -39,6 +39,7 @@ impl HiddenFields {
             hidden_fields.paths.extend(sources.into_iter().cloned());
             hidden_fields.has_masks |= matches!(step.rule, Rule::Mask(_) | Rule::Hash(_));
         }
+
         hidden_fields
     }
 

@@ -43,6 +43,7 @@ impl JsonNulls {
             }
             _ => {}
         }
+
         self.retain_nulls(after);
     }
 

@@ -70,17 +70,20 @@ impl PartFinder<'_> {
             .or_else(|| decode(&unquote(message.field("key_b64")?)?));
         let mut parts: Vec<_> =
             key.map(|key| self.split(Place::Key, &key_id, &key, None, has_rows)).into_iter().collect();
+
         if !has_rows {
             // The headers of a tombstone may repeat its key.
             let key_values = parts.iter().flat_map(|key| &key.values);
             self.leaves = key_values.flat_map(|value| value.leaves(self.row_path.len())).collect();
         }
+
         for (index, header) in headers(message).iter().enumerate() {
             let name = header[0].as_str().unwrap_or_default();
             let bytes = header[1].as_str().map(Vec::from).or_else(|| decode(header[1]["b64"].as_str()?));
             if name.starts_with(OWN_HEADER_PREFIX) {
                 continue;
             }
+
             let Some(bytes) = bytes else { continue };
             parts.push(if KEY_HEADERS.contains(&name) {
                 self.split(Place::Header(index), &key_id, &bytes, None, false)
@@ -94,6 +97,7 @@ impl PartFinder<'_> {
                 )
             });
         }
+
         parts
     }
 
@@ -107,6 +111,7 @@ impl PartFinder<'_> {
         };
         let original_text = values.iter().map(|value| &*value.original).collect::<Vec<_>>().join(",");
         let shape = Shape::Object { wrapper: None };
+
         Some(MessagePart {
             place: Place::Row,
             original_text,
@@ -136,6 +141,7 @@ impl PartFinder<'_> {
                 self.layout.hidden_columns.iter().find(is_named).cloned().into_iter().collect()
             }
         };
+
         let declared = |index: usize, count: usize| {
             if declared.len() == count { declared.get(index).map(Vec::as_slice) } else { None }
         };
@@ -163,6 +169,7 @@ impl PartFinder<'_> {
                 is_unknown |= sources.is_none();
                 values.push(self.value(item, &sources.unwrap_or_default()));
             }
+
             Shape::List
         } else {
             let slot =
@@ -175,6 +182,7 @@ impl PartFinder<'_> {
             values = self.values_in(&text, sources.unwrap_or_default());
             if is_binary { Shape::Binary } else { Shape::Text }
         };
+
         MessagePart {
             place,
             written_text: Some(text.clone()),
@@ -203,6 +211,7 @@ impl PartFinder<'_> {
         if sources.is_empty() {
             return RepeatedValue::of_column([self.row_path, &[name.to_owned()]].concat(), json);
         }
+
         self.value(json, &sources).with_field_name(name)
     }
 
@@ -285,6 +294,7 @@ impl MessagePart {
         } else if !self.values.iter().any(RepeatedValue::has_changed) {
             return Some(self.original_text.clone());
         }
+
         match &self.shape {
             Shape::Object { wrapper } => {
                 let mut columns = Row::default();
@@ -321,6 +331,7 @@ impl MessagePart {
         if text == self.written_text {
             return;
         }
+
         self.written_text.clone_from(&text);
         match self.place {
             Place::Key => {

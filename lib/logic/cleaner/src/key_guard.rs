@@ -40,6 +40,7 @@ impl KeyGuard {
             let mut last_names = step.paths.iter().filter_map(|path| path.names().last());
             matches!(step.rule, Rule::Jq(_)) && last_names.any(|name| name == "after")
         };
+
         Self {
             has_masks: steps.iter().any(|step| matches!(step.rule, Rule::Mask(_) | Rule::Hash(_))),
             has_drops: steps.iter().any(|step| matches!(step.rule, Rule::Drop(_))),
@@ -64,6 +65,7 @@ impl KeyGuard {
         else {
             return Ok(Verdict::Passed);
         };
+
         let may_encode_hidden_value = !is_tombstone && (self.has_masks || self.has_drops) && key.is_opaque();
         let problem = if may_encode_hidden_value {
             Some("the key has the value of no column, and may encode a hidden one; name its columns with --key, or as the topic's `key`".to_owned())
@@ -72,6 +74,7 @@ impl KeyGuard {
         } else {
             self.check_identity(key, is_tombstone, is_key_only && (is_change || is_tombstone), is_change)
         };
+
         match problem {
             None => Ok(Verdict::Passed),
             Some(_) if is_tombstone && self.ignores_deletes => Ok(Verdict::Filtered),
@@ -138,12 +141,14 @@ impl KeyGuard {
                 // The rest of a composite key would stand for several rows.
                 key.remove();
             }
+
             return if is_key_only {
                 Some(format!("{problem}, so this delete cannot reach its row; {fix}"))
             } else {
                 None
             };
         }
+
         let is_masked = |value: &&RepeatedValue| {
             value.has_changed() && value.cleaned().is_some_and(|(_, json)| json.starts_with("\"*"))
         };
@@ -151,6 +156,7 @@ impl KeyGuard {
         self.warning.get_or_insert_with(|| {
             (format!("the rules mask {name} in the key, so different rows may get the same key"), USE_HASH)
         });
+
         let masked_key = key.cleaned_text()?;
         let Some(original) = self.originals.get_mut(&masked_key) else {
             if self.originals.len() < MAX_MASKED_KEYS {
@@ -161,9 +167,11 @@ impl KeyGuard {
         if original.as_ref() == Some(&key.original_text) {
             return None;
         }
+
         if is_key_only || is_change && key.has_names() {
             return Some(format!("with {name} masked, another row has the same key; {USE_HASH}"));
         }
+
         // A key without names may only choose the partition of a change.
         if is_change {
             *original = None;

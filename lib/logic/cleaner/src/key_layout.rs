@@ -35,6 +35,7 @@ pub(crate) fn leaves(row: &Row) -> Vec<Leaf> {
             }
         }
     }
+
     let mut leaves = Vec::new();
     collect(&row.fields, &[], &mut leaves);
     leaves
@@ -97,6 +98,7 @@ impl KeyLayout {
             found =
                 if known.is_empty() { slot.declared.map(Source::whole).into_iter().collect() } else { known };
         }
+
         self.remember(slot.id.clone(), found.clone());
         found
     }

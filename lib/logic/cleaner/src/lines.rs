@@ -147,6 +147,7 @@ impl LineCleaner {
                 return Err(violation);
             }
         }
+
         Ok(())
     }
 
@@ -213,6 +214,7 @@ impl LineCleaner {
         let missing_fields: Vec<_> = self.expected_fields.missing_fields().collect();
         let mut warnings: Vec<_> =
             missing_fields.iter().map(|(rule, field)| Warning::missing_field(rule, field)).collect();
+
         // The input's fields do not show whether an earlier rule has removed or created the masked one.
         for (rule, guard) in self.cleaner.guards().filter(|(_, guard)| guard.is_unmatched()) {
             let path = guard.path().to_string();
@@ -277,6 +279,7 @@ impl LineCleaner {
         if message::read(line).is_ok_and(|message| message.value.is_none()) {
             return;
         }
+
         let Ok(record) = Row::parse(line) else { return };
         match record.field("value") {
             Some(value) if self.cleaner.is_for_values && record.is_message() => buffer_row(value.as_bytes()),

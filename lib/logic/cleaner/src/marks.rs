@@ -98,6 +98,7 @@ impl LineMarks {
         if !record.is_tombstone() {
             return false;
         }
+
         let key = record.field("key").and_then(unquote);
         if !Marks::is_bare(key.as_deref().map(str::as_bytes), None) {
             return false;
@@ -120,6 +121,7 @@ impl LineMarks {
         if json.contains("\"bareplane.") {
             headers = parse_headers(json);
         }
+
         let position_header = find_header(&headers, Marks::HEADER);
         let columns_header = find_header(&headers, SourceColumns::HEADER);
         let marks =
@@ -134,6 +136,7 @@ impl LineMarks {
         if let Some(value) = record.field("value").filter(|json| *json != "null") {
             self.has_changes = message::change::is_change(value.as_bytes());
         }
+
         let scope =
             if self.has_changes || cleaner.is_for_values { RuleScope::Row } else { RuleScope::Message };
 
@@ -141,6 +144,7 @@ impl LineMarks {
         place
             .fields
             .retain(|field| matches!(&*field.name, "record" | "topic" | "partition" | "offset" | "ts"));
+
         Some(MarkedLine {
             place: place.into_owned(),
             position_header: position_header.map(str::to_owned),
@@ -161,6 +165,7 @@ impl LineMarks {
         if let Some(columns) = &marked.cleaned_columns {
             headers.push(text_header(SourceColumns::HEADER, columns));
         }
+
         record.set_field("headers", serde_json::to_string(&headers).unwrap_or_default());
         self.columns.set_written(marked.cleaned_columns.as_deref());
     }

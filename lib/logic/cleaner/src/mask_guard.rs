@@ -78,6 +78,7 @@ impl MaskGuard {
             self.has_matched = true;
             return Ok(());
         }
+
         let path = self.path.clone();
         let names: Vec<_> = path.names().collect();
         let is_absent = self
@@ -86,9 +87,11 @@ impl MaskGuard {
         if !is_absent.map_err(|reason| Violation::in_field(&self.path, reason))? || self.has_matched {
             return Ok(());
         }
+
         if self.suggested_name.is_none() && !self.has_missed && evidence != ColumnEvidence::None {
             self.suggested_name = find_similar_field(row, &self.path).filter(|name| !self.is_hidden(name));
         }
+
         self.is_missing_in_row |= match evidence {
             ColumnEvidence::Complete => true,
             ColumnEvidence::Partial => self.suggested_name.is_some() || has_more_than_a_key(row),
@@ -109,6 +112,7 @@ impl MaskGuard {
                 self.suggested_name = Some(format!("value.{}", self.path));
                 return Err("the value of this message is not a change record".to_owned());
             }
+
             let is_variant = |field: &&Field| {
                 let is_same = if self.is_lenient {
                     field.name.eq_ignore_ascii_case(name)
@@ -117,6 +121,7 @@ impl MaskGuard {
                 };
                 is_same && !self.is_hidden(&field.name)
             };
+
             if !self.path.is_rare()
                 && let Some(field) = row.fields.iter().find(is_variant)
             {
@@ -128,6 +133,7 @@ impl MaskGuard {
             }
             return Ok(true);
         };
+
         match json_kind(json) {
             JsonKind::Null => Ok(false),
             JsonKind::Nested if json.starts_with('{') => {

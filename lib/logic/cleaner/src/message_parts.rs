@@ -62,9 +62,11 @@ impl MessageParts {
                 (None, None) => (Vec::new(), vec![record]),
             }
         };
+
         if !rows.is_empty() {
             layout.row_path = Some(row_path.clone());
         }
+
         let leaves: Vec<_> = rows.iter().flat_map(|row| leaves(row)).collect();
         // Debezium fills the other columns of a delete with these.
         let value_count = leaves.iter().filter(|leaf| !matches!(&*leaf.json, "\"\"" | "0" | "0.0")).count();
@@ -73,6 +75,7 @@ impl MessageParts {
             Some(message) => finder.find_all(message),
             None => finder.find_row_key().into_iter().collect(),
         };
+
         let is_delete = change.is_some_and(|change| change.format.op == Op::Delete);
         let is_key_only = is_tombstone
             || is_delete && parts.iter().any(|part| part.is_key() && value_count <= part.values.len());
@@ -101,6 +104,7 @@ impl MessageParts {
         {
             return Ok(());
         }
+
         let tombstone_depth = self.tombstone_depth;
         let depth = |step: &Step, names: &[String]| match tombstone_depth {
             Some(_)
@@ -117,11 +121,13 @@ impl MessageParts {
                 }
             }
         };
+
         let clean = |step: &mut Step, row: &mut Row<'static>| {
             let decoded = decimals::decode(step, [&mut *row], decimals[0]);
             change_rules::apply_to_partial(step, row, now)?;
             decimals::restore([row], &decoded, decimals[1])
         };
+
         // Any change removes a binary part, which is too much for one that hides nothing.
         let may_remove = step.may_hide() || matches!(step.rule, Rule::Rename(_));
         let parts = self.parts.iter_mut().filter(|part| may_remove || !part.is_binary());

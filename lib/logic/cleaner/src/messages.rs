@@ -122,6 +122,7 @@ impl MessageCleaner {
         let marks = message.marks();
         self.cleaner
             .set_origin(Origin { partition: message.partition, offset: message.offset }, marks.as_ref());
+
         let columns = message
             .header(SourceColumns::HEADER)
             .and_then(|header| self.columns.rewrite(header, RuleScope::Row));
@@ -135,6 +136,7 @@ impl MessageCleaner {
                 Err(violation) => (Outcome::Rejected(violation), None),
             }
         };
+
         if output.is_none()
             && marks.is_some_and(|marks| self.columns.needs_bare_mark(&marks, columns.as_deref()))
         {

@@ -47,6 +47,7 @@ pub(crate) fn set(json: &str, names: &[String], value: &str) -> Result<String, T
         let updated_child = set(&json[range.clone()], subpath, value)?;
         return Ok(format!("{}{updated_child}{}", &json[..range.start], &json[range.end..]));
     }
+
     let unclosed_object = json[..json.len() - 1].trim_end();
     let comma = if unclosed_object.len() > 1 { "," } else { "" };
     Ok(format!("{unclosed_object}{comma}{}:{}}}", quoted(name), nest(subpath, value)))
@@ -66,6 +67,7 @@ pub(crate) fn remove(json: &str, names: &[String]) -> Result<Option<String>, Tra
         return Ok(updated_child
             .map(|updated_child| format!("{}{updated_child}{}", &json[..value.start], &json[value.end..])));
     }
+
     // Also remove the preceding comma or, for the first member, the following one.
     let (cut_start, cut_end) = match (comma_before, json[value.end..].trim_start().strip_prefix(',')) {
         (Some(comma), _) => (comma, value.end),
@@ -84,6 +86,7 @@ pub(crate) fn retain(json: &str, paths: &[&[String]]) -> Option<String> {
     if !json.starts_with('{') {
         return None;
     }
+
     let mut out = String::from("{");
     for Member { name, value, .. } in members(json) {
         let member_name = unquote(&json[name.clone()]).unwrap_or_default();
@@ -92,6 +95,7 @@ pub(crate) fn retain(json: &str, paths: &[&[String]]) -> Option<String> {
         if subpaths.is_empty() {
             continue;
         }
+
         if let Some(retained_child) = retain(&json[value], &subpaths) {
             if out.len() > 1 {
                 out.push(',');
@@ -101,6 +105,7 @@ pub(crate) fn retain(json: &str, paths: &[&[String]]) -> Option<String> {
             out.push_str(&retained_child);
         }
     }
+
     out.push('}');
     if out.len() > 2 { Some(out) } else { None }
 }
@@ -124,6 +129,7 @@ fn find_member(json: &str, name: &str) -> Result<Option<Member>, TraversalError>
             raw_name == name
         }
     });
+
     let first_match = matching_members.next();
     if first_match.is_some() && matching_members.next().is_some() {
         Err(TraversalError::DuplicateName)
@@ -137,6 +143,7 @@ fn members(json: &str) -> impl Iterator<Item = Member> {
     let bytes = json.as_bytes();
     let mut pos = if bytes.first() == Some(&b'{') { skip_whitespace(bytes, 1) } else { bytes.len() };
     let mut comma_before = None;
+
     std::iter::from_fn(move || {
         if bytes.get(pos) != Some(&b'"') {
             return None;
@@ -191,8 +198,10 @@ fn value_end(bytes: &[u8], pos: usize) -> usize {
             byte if depth == 0 && byte.is_ascii_whitespace() => return end,
             _ => {}
         }
+
         end += 1;
     }
+
     bytes.len()
 }
 
@@ -274,6 +283,7 @@ mod tests {
         if retained.iter().any(|names| names.is_empty()) {
             return Some(value.clone());
         }
+
         let mut fields = serde_json::Map::new();
         for (name, value) in value.as_object()? {
             let subpaths: Vec<_> =
@@ -284,6 +294,7 @@ mod tests {
                 fields.insert(name.clone(), value);
             }
         }
+
         if fields.is_empty() { None } else { Some(Value::Object(fields)) }
     }
 

@@ -97,15 +97,18 @@ impl RepeatedValue {
             let is_named =
                 step.paths.iter().any(|path| path.names().zip(names).all(|(left, right)| left == right));
             self.has_derivative |= is_named && matches!(step.rule, Rule::Copy(_) | Rule::Format(_));
+
             if !is_named && !matches!(step.rule, Rule::Keep(_) | Rule::Jq(_)) {
                 self.columns.push(column);
                 continue;
             }
+
             let mut row = Row::parse(nested_json::nest(names, &column.json).as_bytes())?.into_owned();
             match clean(step, &mut row) {
                 Err(_) if matches!(step.rule, Rule::Jq(_)) => self.is_unverified = true,
                 result => result?,
             }
+
             let json = row.json();
             let others = leaves(&row);
             let range = nested_json::find(&json, names).ok().flatten();
@@ -116,6 +119,7 @@ impl RepeatedValue {
                 None => self.has_derivative |= is_named && !others.is_empty(),
             }
         }
+
         Ok(())
     }
 }

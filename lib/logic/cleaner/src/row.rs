@@ -99,6 +99,7 @@ impl<'a> Row<'a> {
         let Some(field) = self.fields.iter_mut().find(|field| field.name == path.top_level_name()) else {
             return Ok(());
         };
+
         if path.nested_names().is_empty() {
             if json_kind(&field.json) != JsonKind::Null
                 && let Some(json) = change(&field.json).map_err(field_error)?
@@ -107,6 +108,7 @@ impl<'a> Row<'a> {
             }
             return Ok(());
         }
+
         let range = nested_json::find(&field.json, path.nested_names())
             .map_err(|error| traversal_violation(path, error))?;
         let is_value = |json: &str| json_kind(json) != JsonKind::Null && !is_unavailable(json);
@@ -134,6 +136,7 @@ impl<'a> Row<'a> {
                 self.fields.push(Field { name: Cow::Owned(path.top_level_name().to_owned()), json });
             }
         }
+
         Ok(())
     }
 
@@ -146,6 +149,7 @@ impl<'a> Row<'a> {
         if path.nested_names().is_empty() {
             return Ok(Some(self.fields.remove(field_index).json));
         }
+
         let removed_json = self.get(path)?.map(|json| Cow::Owned(json.to_owned()));
         let field = &mut self.fields[field_index];
         let remaining_json = nested_json::remove(&field.json, path.nested_names())
@@ -235,6 +239,7 @@ impl<'a> Row<'a> {
             line.push(b':');
             line.extend_from_slice(field.json.as_bytes());
         }
+
         line.extend_from_slice(b"}\n");
     }
 }
@@ -307,6 +312,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for Row<'a> {
                         }
                         !seen_names.insert(name.clone())
                     };
+
                     if is_duplicate {
                         return Err(A::Error::custom(format!("the field `{name}` occurs twice")));
                     }
@@ -315,9 +321,11 @@ impl<'de: 'a, 'a> Deserialize<'de> for Row<'a> {
                     }
                     row.fields.push(Field { name, json: Cow::Borrowed(value.get()) });
                 }
+
                 Ok(row)
             }
         }
+
         deserializer.deserialize_map(RowVisitor)
     }
 }
@@ -351,6 +359,7 @@ mod tests {
             "é",
             "\n",
         ]);
+
         let value = prop::sample::select(vec!["1", "1.50", "\"x\\n\"", "[1, {}]", "null", "{\"a\":1}"]);
         let fields = prop::collection::vec(("[a-e\"\\\\é]{1,3}", value), 0..5);
         let object = fields.prop_map(|fields| {
@@ -416,6 +425,7 @@ mod tests {
             let violation = Row::parse(line.as_bytes()).unwrap_err();
             assert!(violation.error.contains(expected), "{line}: {}", violation.error);
         }
+
         assert!(Row::parse(b"{\"a\":\"\xff\"}").is_err());
     }
 

@@ -37,6 +37,7 @@ impl Schema {
             schema["properties"].get(name).is_some()
                 || required_names.is_some_and(|names| names.iter().any(|required_name| required_name == name))
         };
+
         let described_names = ["op", "before", "after", "payload", "value"].into_iter().filter(is_described);
         let envelope_fields = described_names.filter_map(|name| name.parse().ok()).collect();
         options.build(&schema).map(|validator| Self { validator, envelope_fields }).map_err(|error| {
@@ -57,6 +58,7 @@ impl Schema {
         let Some(error) = self.validator.iter_errors(&row).find(is_known) else { return Ok(()) };
         let path = error.instance_path().to_string();
         let violation = Violation::in_row(truncate_message(&error.masked().to_string()));
+
         let field = if path.is_empty() {
             None
         } else {
@@ -129,6 +131,7 @@ mod tests {
             schema.validate(br#"{"id":1,"meta":{"c":"DE"},"at":"2026-01-01T00:00:00Z","w":"a"}"#, &[]),
             Ok(())
         );
+
         assert_eq!(validation_error(&schema, "{}"), ": \"id\" is a required property");
         assert_eq!(validation_error(&schema, r#"{"id":"secret"}"#), "id: value is not of type \"integer\"");
         assert!(

@@ -89,6 +89,7 @@ impl Step {
             schema: None,
             json_buffer: Vec::new(),
         };
+
         match &step.rule {
             Rule::Match(patterns) => {
                 for (field, pattern) in patterns {
@@ -127,6 +128,7 @@ impl Step {
             }
             _ => {}
         }
+
         Ok(step)
     }
 
@@ -253,6 +255,7 @@ impl Step {
                         time => time,
                     },
                 };
+
                 let Some(key) = dedupe_key(row, &dedupe.key)? else { return Ok(Verdict::Passed) };
                 if !dedupe_state.check_key(key, time) {
                     return Ok(Verdict::Filtered);
@@ -274,6 +277,7 @@ impl Step {
                 schema.validate(&self.json_buffer, &[])?;
             }
         }
+
         Ok(Verdict::Passed)
     }
 }
@@ -330,11 +334,13 @@ fn rename(row: &mut Row, names: &BTreeMap<FieldPath, FieldPath>) -> Result<(), V
     for (old, new) in names.iter().filter(|name| !is_top_level(name)) {
         moved_values.extend(row.take(old)?.map(|json| (new, json)));
     }
+
     for field in &mut row.fields {
         if let Some((_, new)) = top_level_renames().find(|(old, _)| old.top_level_name() == field.name) {
             field.name = Cow::Owned(new.top_level_name().to_owned());
         }
     }
+
     let is_duplicate =
         |new: &FieldPath| row.fields.iter().filter(|field| field.name == new.top_level_name()).count() > 1;
     if let Some((_, new)) = top_level_renames().find(|(_, new)| is_duplicate(new)) {
@@ -346,6 +352,7 @@ fn rename(row: &mut Row, names: &BTreeMap<FieldPath, FieldPath>) -> Result<(), V
         }
         row.set(new, json)?;
     }
+
     Ok(())
 }
 
@@ -362,6 +369,7 @@ fn render_template(row: &Row, template: &Template) -> Result<String, Violation> 
             }
         }
     }
+
     Ok(rendered_text)
 }
 
@@ -380,6 +388,7 @@ fn update_strings(
             Ok(if changed_text == text { None } else { Some(quoted(&changed_text)) })
         })?;
     }
+
     Ok(())
 }
 
@@ -455,6 +464,7 @@ pub(crate) fn dedupe_key(row: &Row, paths: &[FieldPath]) -> Result<Option<String
         // A line feed separates the values: no scalar contains an unescaped one.
         let _ = writeln!(key_text);
     }
+
     Ok(Some(key_text))
 }
 
@@ -544,6 +554,7 @@ pub(crate) mod tests {
             apply_rules("match: {a: '^[a-z]+$'}", r#"{"a":"a1"}"#),
             "match: a: does not match ^[a-z]+$"
         );
+
         let one_of = "one_of: {a: [x, 1, true]}";
         for valid in [r#"{"a":"x"}"#, r#"{"a":1.0}"#, r#"{"a":true}"#, r#"{"b":"y"}"#, r#"{"a":null}"#] {
             assert_eq!(apply_rules(one_of, valid), valid);
@@ -616,6 +627,7 @@ pub(crate) mod tests {
         assert_eq!(apply_rules("require: [m.b.c, /m/a]", row), row);
         assert_eq!(apply_rules("require: [m.x.y]", row), "require: m.x.y: missing");
         assert_eq!(apply_rules("keep: [m.b.c]", row), r#"{"m":{"b":{"c":"1234567"}}}"#);
+
         assert_eq!(apply_rules("keep: [m.b, m, id.x]", row), row.replacen("\"id\":1,", "", 1));
         assert_nested("drop: [m.b, m.t, m.x]", r#"{"a":" X "}"#);
         assert_nested("trim: [m.a]", r#"{"a":"X","b":{"c":"1234567"},"t":"2026-04-01T00:00:00Z"}"#);
@@ -625,6 +637,7 @@ pub(crate) mod tests {
             "[keep: [id, m.b], default: {m.b.c: x, m.b.d: 1, m.e.f: true}]",
             r#"{"b":{"c":"1234567","d":1},"e":{"f":true}}"#,
         );
+
         assert_nested("[keep: [id, m.b], copy: {m.c: m.b.c}]", r#"{"b":{"c":"1234567"},"c":"1234567"}"#);
         assert_nested("[keep: [id, m.b], rename: {m.b.c: m.b.d}]", r#"{"b":{"d":"1234567"}}"#);
         assert_eq!(
@@ -636,6 +649,7 @@ pub(crate) mod tests {
             apply_rules("[format: {x.y: '{m.a}|{m.b.c}'}, keep: [x]]", row),
             r#"{"x":{"y":" X |1234567"}}"#
         );
+
         assert_eq!(apply_rules("range: {m.b.c: '0..'}", row), "range: m.b.c: text is not a number");
         assert_eq!(apply_rules("discard: {m.b.c: ['1234567']}", row), "filtered");
         assert_eq!(apply_rules("purge: {m.t: 31d}", row), "filtered");
@@ -644,6 +658,7 @@ pub(crate) mod tests {
             apply_rules("mask: {m.a: 0}", r#"{"m":{"a":"1","a":"2"}}"#),
             "mask: m.a: a name in its path occurs twice"
         );
+
         assert_eq!(
             apply_rules("[hash: {fields: [m.b.c]}, rename: {m.b.c: h}, keep: [h]]", row),
             apply_rules("hash: {fields: [h]}", r#"{"h":"1234567"}"#)
@@ -666,6 +681,7 @@ pub(crate) mod tests {
             apply_rules("jq: '.n'", r#"{"n":1}"#),
             "jq: : not a JSON object: invalid type: integer `1`, expected a JSON object at byte 1"
         );
+
         assert_eq!(apply_rules("jq: '., .'", r#"{"n":1}"#), "jq: : it returns more than one value");
         assert_eq!(apply_rules("jq: '.n + 1'", r#"{"n":"x"}"#), "jq: : cannot calculate \"x\" + 1");
         assert_eq!(apply_rules("jq: '{a: nan}'", r#"{"n":1}"#), "jq: : expected value at byte 6");
@@ -685,6 +701,7 @@ pub(crate) mod tests {
         assert!(!is_filtered(1, "\"2026-01-01T00:00:00Z\""));
         assert!(!is_filtered(2, "\"2026-01-01T00:00:00Z\""));
         assert!(is_filtered(1, "\"2026-01-01T01:10:00+01:00\""));
+
         assert!(!is_filtered(1, "\"2026-01-01T00:10:00.001Z\""));
         assert!(!is_filtered(1, "null") && !is_filtered(1, "null"));
         assert!(!cleaner.has_dedupe_overflowed());

@@ -77,6 +77,7 @@ impl TableCleaner {
         } else {
             clean_batch(cleaner, lines)
         };
+
         // The rows of a refused batch are not published, so they are no duplicates when they come again.
         let mut cleaned = result.inspect_err(|_| self.forget_keys())?;
 
@@ -164,6 +165,7 @@ fn clean_lines(cleaner: &mut LineCleaner, batch: &[u8]) -> fault::Result<Cleaned
             }
         }
     }
+
     if let Some(line) = reader.unterminated_line() {
         cleaner.clean_or_reject(&line);
     }
@@ -209,6 +211,7 @@ mod tests {
             assert_eq!(lines.lines().count(), new_count);
             assert_eq!(lines, one_run.clean(batch.as_bytes()).unwrap().lines);
         }
+
         assert_eq!(parts.values().flat_map(|text| text.lines()).count(), 1500);
     }
 

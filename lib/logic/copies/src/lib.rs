@@ -166,6 +166,7 @@ pub fn dump(document: &str, step: &str, stop: &StopSignal, on_row: OnRow) -> fau
         .args(["--dump", "--pipeline", document, "--step", step])
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
+
     let mut child = process::spawn_group(&mut command, stop).invalid(&context)?;
 
     for line in child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).split(b'\n')) {

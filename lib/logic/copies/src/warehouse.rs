@@ -115,6 +115,7 @@ impl Warehouse {
         if entries.context(&context)? == 0 {
             return Err(foreign_table(context));
         }
+
         // Without CASCADE, so that nobody's view goes with it.
         session.execute(&format!("DROP TABLE {table}")).context(&context)?;
         session.commit().context(context)

@@ -70,6 +70,7 @@ impl Aggregate {
 impl From<&pipeline::Aggregate> for Aggregate {
     fn from(spec: &pipeline::Aggregate) -> Self {
         use pipeline::{Aggregate as Spec, Function};
+
         match spec {
             Spec::Count => Self::Count,
             Spec::Quantile { per_mille, .. } => Self::Quantile(*per_mille),
@@ -161,6 +162,7 @@ impl Accumulator {
             (Self::Quantile(_, quantiles), Input::Number(number)) => quantiles.add(number),
             _ => {}
         }
+
         0
     }
 
@@ -261,6 +263,7 @@ impl Accumulator {
                 Ok::<_, DecodeError>(None)
             }
         };
+
         Ok(match aggregate {
             Aggregate::Count => Self::Count(reader.read_u64()?),
             Aggregate::Sum => Self::Sum(read_decimal(reader)?, reader.read_u64()?),

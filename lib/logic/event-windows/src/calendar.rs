@@ -47,6 +47,7 @@ impl CalendarWindows {
             Timestamp::from_microsecond(time_us).map_or(0, |time| self.zone.to_offset(time).seconds());
         let day = time_us.saturating_add(i64::from(offset) * 1_000_000).div_euclid(MICROS_PER_DAY);
         let mut day = day - (day - self.anchor_day).rem_euclid(self.length_days);
+
         // If clocks are set back across midnight, the local date is yesterday's again, but yesterday's window
         // has ended.
         while self.start_of_day(day + self.length_days) <= time_us
@@ -92,6 +93,7 @@ mod tests {
             window_bounds("Europe/Berlin", 1, 0, "2026-10-25T22:59:59Z"),
             ["2026-10-24T22:00:00Z", "2026-10-25T23:00:00Z"]
         );
+
         // In Cairo the clock change skips midnight itself.
         assert_eq!(
             window_bounds("Africa/Cairo", 1, 0, "2026-04-24T12:00:00Z"),

@@ -120,6 +120,7 @@ impl FromStr for Decimal {
                 short_decimal
             });
         }
+
         Self::parse_long(text)
     }
 }
@@ -136,12 +137,14 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
         }
         scales
     };
+
     if let Some((integer, fraction)) = parse_word(digits) {
         return Some(Decimal {
             integer: integer.into(),
             fraction: i128::from(fraction) * FRACTION_SCALES[8],
         });
     }
+
     let parse_digits = |start: usize| {
         let mut value = 0_u64;
         let mut position = start;
@@ -154,6 +157,7 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
         // More than 18 digits may have overflowed `value`.
         if position > start && position - start <= 18 { Some((value, position)) } else { None }
     };
+
     let (integer, position) = parse_digits(0)?;
     let integer = i128::from(integer);
     if position == digits.len() {
@@ -162,6 +166,7 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
     if digits[position] != b'.' {
         return None;
     }
+
     let (fraction, end) = parse_digits(position + 1)?;
     if end != digits.len() {
         return None;
@@ -174,6 +179,7 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
 #[inline]
 fn parse_word(text: &[u8]) -> Option<(u64, u64)> {
     const ONES: u64 = 0x0101_0101_0101_0101;
+
     let bits = 8 * u32::try_from(text.len()).ok().filter(|length| *length <= 8)?;
     let half = |bytes: &[u8; 4]| u64::from(u32::from_le_bytes(*bytes) ^ 0x3030_3030);
     let word = half(text.first_chunk()?) | half(text.last_chunk()?) << (bits - 32);
@@ -181,6 +187,7 @@ fn parse_word(text: &[u8]) -> Option<(u64, u64)> {
     let point = (non_digits(word).trailing_zeros() & !7).min(bits);
     let fraction = word.unbounded_shr(point + 8);
     let has_point = word.unbounded_shr(point) & 0xff == u64::from(b'.' ^ b'0') && point + 8 < bits;
+
     // Each step joins neighbours: digits to pairs, these to groups of four, and those to the number.
     let number = |digits: u64| {
         let pairs = (digits * 10 + (digits >> 8)) & 0x00ff_00ff_00ff_00ff;
@@ -272,6 +279,7 @@ mod tests {
         ] {
             assert_eq!(text.parse::<Decimal>(), Err(ParseDecimalError::TooManyDigits), "{text}");
         }
+
         for text in ["", "-", ".", "1.", ".5", "1e", "1e+", "--1", "NaN", "1.5.1", "+1", " 1", "1e5e5"] {
             assert_eq!(text.parse::<Decimal>(), Err(ParseDecimalError::NotANumber), "{text}");
         }

@@ -71,6 +71,7 @@ impl Deduplicator {
         if reader.read_i64()? != deduplicator.within_us {
             return Err(RestoreError::PlanMismatch);
         }
+
         for _ in 0..reader.read_u64()? {
             let identity = reader.read_bytes()?.into();
             let time = reader.read_i64()?;
@@ -80,6 +81,7 @@ impl Deduplicator {
                 .or_default()
                 .insert(identity, time);
         }
+
         if reader.0.is_empty() { Ok(deduplicator) } else { Err(RestoreError::Corrupt) }
     }
 }

@@ -229,6 +229,7 @@ mod tests {
         let mut empty_registers = Writer::default();
         empty_registers.write_u64(SKETCH_TAG);
         empty_registers.write_bytes(&[0; 4096]);
+
         let stored = add_users(DistinctCounter::restore(&mut Reader(&empty_registers.0)).unwrap(), 0..5000);
 
         let hashes = add_users(DistinctCounter::Hashes(HashSet::default()), 2000..10_000);

@@ -207,6 +207,7 @@ impl Engine {
             _ => WindowStore::Panes(BTreeMap::new()),
         };
         let assigner = WindowAssigner::new(plan.windows);
+
         Ok(Self {
             plan,
             partitions: Vec::new(),
@@ -331,6 +332,7 @@ impl Engine {
         if self.partitions.len() <= partition {
             self.register_partition(partition);
         }
+
         // Lateness is decided by the event's own partition, so it does not depend on the progress of the
         // others. Windows that the engine has already closed stay closed.
         let effective_watermark_us = self.effective_watermark_us(partition);
@@ -362,6 +364,7 @@ impl Engine {
                 }
             }
         }
+
         self.next_fire_us = i64::MAX;
     }
 
@@ -390,10 +393,12 @@ impl Engine {
         if !reader.0.is_empty() || start_us >= end_us {
             return Err(RestoreError::Corrupt);
         }
+
         if end_us.saturating_add(self.plan.lateness_us) <= self.watermark_us {
             sink(&Row { is_final: false, ..Row::new_final(start_us, end_us, key, &accumulators) });
             return Ok(EventOutcome::Late);
         }
+
         match &mut self.store {
             WindowStore::Sessions(sessions) => {
                 sessions.insert(&self.plan, start_us, end_us, key, accumulators);
@@ -403,6 +408,7 @@ impl Engine {
                 if self.assigner.latest_start(start_us) != start_us || self.assigner.end(start_us) != end_us {
                     return Err(RestoreError::Corrupt);
                 }
+
                 let pane = get_or_open_pane(
                     panes,
                     &self.plan,
@@ -424,6 +430,7 @@ impl Engine {
                 }
             }
         }
+
         Ok(EventOutcome::Counted)
     }
 
@@ -443,6 +450,7 @@ impl Engine {
             writer.write_i64(partition.latest_us);
             writer.write_u8(u8::from(partition.is_idle));
         }
+
         match &self.store {
             WindowStore::Sessions(sessions) => sessions.save(&mut writer),
             WindowStore::Panes(panes) => {
@@ -461,6 +469,7 @@ impl Engine {
                 }
             }
         }
+
         writer.0
     }
 
@@ -475,6 +484,7 @@ impl Engine {
         if reader.read_bytes()? != &fingerprint.0[8..] {
             return Err(RestoreError::PlanMismatch);
         }
+
         let mut engine = Self::new(plan).map_err(|_| RestoreError::Corrupt)?;
         engine.watermark_us = reader.read_i64()?;
         for _ in 0..reader.read_u64()? {
@@ -482,6 +492,7 @@ impl Engine {
                 .partitions
                 .push(PartitionProgress { latest_us: reader.read_i64()?, is_idle: reader.read_bool()? });
         }
+
         match &mut engine.store {
             WindowStore::Sessions(sessions) => sessions.restore(&engine.plan, &mut reader)?,
             WindowStore::Panes(panes) => {
@@ -501,9 +512,11 @@ impl Engine {
                 }
             }
         }
+
         if !reader.0.is_empty() {
             return Err(RestoreError::Corrupt);
         }
+
         engine.next_fire_us = engine.compute_next_fire_us();
         Ok(engine)
     }
@@ -530,6 +543,7 @@ impl Engine {
             if end.saturating_add(self.plan.lateness_us) <= effective_watermark_us {
                 break;
             }
+
             outcome = EventOutcome::Counted;
             let pane =
                 get_or_open_pane(panes, &self.plan, self.watermark_us, &mut self.next_fire_us, (start, end));
@@ -540,6 +554,7 @@ impl Engine {
                 let new_group = || Group { accumulators: new_accumulators(&self.plan), emitted_rows: 0 };
                 pane.groups.entry(key.into()).or_insert_with(new_group)
             };
+
             for (state, value) in group.accumulators.iter_mut().zip(values.clone()) {
                 self.memory_bytes += state.add(time_us, value);
             }
@@ -547,9 +562,11 @@ impl Engine {
                 sink(&group.row(start, end, key, false));
                 group.emitted_rows = group.emitted_rows.saturating_add(1);
             }
+
             let Some(previous_start) = assigner.previous_start(start) else { break };
             start = previous_start;
         }
+
         outcome
     }
 
@@ -558,8 +575,10 @@ impl Engine {
         if self.is_pre_aggregator {
             return;
         }
+
         let active_partitions = self.partitions.iter().filter(|partition| !partition.is_idle);
         let slowest_time_us = active_partitions.map(|partition| partition.latest_us).min();
+
         // If all partitions are idle, the watermark follows the most advanced one.
         let latest_time_us = || self.partitions.iter().map(|partition| partition.latest_us).max();
         let Some(slowest_time_us) = slowest_time_us.or_else(latest_time_us) else { return };
@@ -585,6 +604,7 @@ impl Engine {
                     if end.saturating_add(lateness) > watermark {
                         break;
                     }
+
                     let mut pane = first.remove();
                     if emits_at_end && !pane.has_fired {
                         pane.emit_rows(start, end, false, sink);
@@ -592,11 +612,13 @@ impl Engine {
                     if emits_at_close {
                         pane.emit_rows(start, end, true, sink);
                     }
+
                     let groups = pane.groups.iter();
                     let pane_bytes =
                         groups.map(|(key, group)| group_bytes(&self.plan, key) + group.set_bytes()).sum();
                     self.memory_bytes = self.memory_bytes.saturating_sub(pane_bytes);
                 }
+
                 // A pane that has yet to fire ends at or after `next_fire_us`.
                 let earliest_start = self.next_fire_us.saturating_sub(self.plan.windows.max_length_us());
                 for (start, pane) in panes.range_mut(earliest_start..).take_while(|_| emits_at_end) {
@@ -610,6 +632,7 @@ impl Engine {
                 }
             }
         }
+
         self.next_fire_us = self.compute_next_fire_us();
     }
 
@@ -620,6 +643,7 @@ impl Engine {
         };
         let close_us =
             panes.keys().next().map(|start| self.assigner.end(*start).saturating_add(self.plan.lateness_us));
+
         // A pane that has yet to fire ends after the watermark.
         let earliest_start = self.watermark_us.saturating_sub(self.plan.windows.max_length_us());
         let mut later_panes = panes.range(earliest_start..).take_while(|_| self.plan.emits_at_end());
@@ -717,6 +741,7 @@ pub fn merge_partials(
             None => merged_row = Some((Row::new_final(start_us, end_us, key, &[]), accumulators)),
         }
     }
+
     if let Some((row, accumulators)) = &merged_row {
         sink(&Row::new_final(row.start_us, row.end_us, row.key, accumulators));
     }

@@ -72,6 +72,7 @@ impl IntervalJoin {
                 Side::Right => sink(pair_time_us, matched_row, row),
             }
         }
+
         own_buffer.insert(time_us, key, row);
     }
 
@@ -98,6 +99,7 @@ impl IntervalJoin {
                 );
             }
         }
+
         writer.0
     }
 
@@ -111,6 +113,7 @@ impl IntervalJoin {
         if reader.read_i64()? != join.within_us {
             return Err(RestoreError::PlanMismatch);
         }
+
         for buffer in [&mut join.left, &mut join.right] {
             for _ in 0..reader.read_u64()? {
                 let time = reader.read_i64()?;
@@ -119,6 +122,7 @@ impl IntervalJoin {
                 buffer.insert(time, key, row);
             }
         }
+
         if reader.0.is_empty() { Ok(join) } else { Err(RestoreError::Corrupt) }
     }
 }

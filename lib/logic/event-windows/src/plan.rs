@@ -124,11 +124,13 @@ impl Plan {
     /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), PlanError> {
         const CENTURY_US: i64 = 36_525 * 86_400_000_000;
+
         let (size, hop) = match self.windows {
             Windows::Hopping { size_us, hop_us } => (size_us, hop_us),
             windows => (windows.max_length_us(), windows.max_length_us()),
         };
         let is_session = matches!(self.windows, Windows::Session { .. });
+
         match () {
             () if size <= 0 || hop <= 0 => Err(PlanError::EmptyWindow),
             () if self.watermark_delay_us < 0 || self.lateness_us < 0 => Err(PlanError::NegativeDuration),
@@ -164,11 +166,13 @@ impl Display for Plan {
                 format!("Days {{ count: {count}, first: {anchor_day}, zone: {zone} }}")
             }
         };
+
         let emit = match self.emit {
             Emit::Final => "Final",
             Emit::Updates => "Updates",
             Emit::Both => "Both",
         };
+
         let aggregates: Vec<_> = self.aggregates.iter().map(|aggregate| aggregate.stored_name()).collect();
         let Self { watermark_delay_us, lateness_us, .. } = self;
         write!(
@@ -197,6 +201,7 @@ mod tests {
             plan.to_string(),
             "Plan { windows: Tumbling { size_us: 60000000 }, bound_us: 60000000, lateness_us: 0, emit: Final, aggregates: [Count, Sum, Quantile(990), First] }"
         );
+
         let hopping_plan = Plan {
             windows: Windows::Hopping { size_us: 600_000_000, hop_us: 300_000_000 },
             lateness_us: 300_000_000,
@@ -210,10 +215,12 @@ mod tests {
             ],
             ..plan.clone()
         };
+
         assert_eq!(
             hopping_plan.to_string(),
             "Plan { windows: Hopping { size_us: 600000000, every_us: 300000000 }, bound_us: 60000000, lateness_us: 300000000, emit: Both, aggregates: [Min, Max, Average, Last, Distinct] }"
         );
+
         let windows = Windows::Session { gap_us: 900_000_000 };
         let session_plan = Plan { windows, emit: Emit::Updates, aggregates: Vec::new(), ..plan };
         assert!(session_plan.to_string().starts_with("Plan { windows: Session { gap_us: 900000000 }, "));

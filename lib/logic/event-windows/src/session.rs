@@ -59,6 +59,7 @@ impl Sessions {
         if time_us.saturating_add(plan.lateness_us) < watermark_us {
             return EventOutcome::Late;
         }
+
         let end_us = time_us.saturating_add(self.gap_us);
         if let Some(session) = self.merge_overlapping(time_us, end_us, key) {
             session.add(time_us, values);
@@ -100,6 +101,7 @@ impl Sessions {
             if start_us < session.end_us { Some(*session_start_us) } else { None }
         };
         let mut merged_start_us = last_overlap(sessions)?;
+
         if start_us < merged_start_us {
             let mut merged = sessions.remove(&merged_start_us)?;
             while let Some(earlier_start_us) = last_overlap(sessions) {
@@ -111,6 +113,7 @@ impl Sessions {
             merged_start_us = merged_start_us.min(start_us);
             sessions.insert(merged_start_us, merged);
         }
+
         let merged = sessions.get_mut(&merged_start_us)?;
         merged.end_us = merged.end_us.max(end_us);
         Some(merged)
@@ -145,11 +148,13 @@ impl Sessions {
                 let (start_us, session) = first.remove_entry();
                 closed_sessions.push(((session.end_us, start_us, key.clone()), session.accumulators));
             }
+
             match sessions.values().next().map(close_time) {
                 Some(next) => drop(self.timers.insert((next, key))),
                 None => drop(self.open_by_key.remove(&key)),
             }
         }
+
         closed_sessions.sort_unstable_by(|(position, _), (other, _)| position.cmp(other));
         for ((end_us, start_us, key), accumulators) in &closed_sessions {
             sink(&Row::new_final(*start_us, *end_us, key, accumulators));

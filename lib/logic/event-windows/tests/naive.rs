@@ -72,9 +72,11 @@ fn expected_values(events: &[&Event]) -> Vec<String> {
         let rounded_mean = (scaled_sum * 2 + half) / (i128::from(count) * 2);
         format!("{rounded_mean}e-12").parse::<Decimal>().expect("a decimal").to_string()
     };
+
     let mut distinct_cents = cents.clone();
     distinct_cents.sort_unstable();
     distinct_cents.dedup();
+
     vec![
         events.len().to_string(),
         count.to_string(),
@@ -104,6 +106,7 @@ fn watermarks(plan: &Plan, events: &[Event]) -> Vec<(i64, i64)> {
             .min();
         watermark = watermark.max(slowest_time.unwrap_or(i64::MIN).saturating_sub(plan.watermark_delay_us));
     }
+
     per_event
 }
 
@@ -125,6 +128,7 @@ fn naive_panes(
             groups.entry((start, event.key.clone())).or_default().push(event);
         }
     }
+
     (
         groups.into_iter().map(|(group_key, events)| (group_key, expected_values(&events))).collect(),
         late_count,
@@ -153,8 +157,10 @@ fn naive_sessions(plan: &Plan, events: &[Event], gap: i64) -> (Vec<Session>, u64
                 _ => sessions.push((event.time, event.time + gap, event.key.clone(), vec![index])),
             }
         }
+
         sessions
     };
+
     let mut close = |open_events: &mut Vec<&Event>, watermark: i64| {
         let mut closed_members = Vec::new();
         for (start, end, key, mut members) in split_into_sessions(open_events) {
@@ -165,11 +171,13 @@ fn naive_sessions(plan: &Plan, events: &[Event], gap: i64) -> (Vec<Session>, u64
                 closed_members.extend(members);
             }
         }
+
         closed_members.sort_unstable();
         for index in closed_members.iter().rev() {
             open_events.remove(*index);
         }
     };
+
     for (event, (effective_watermark, watermark)) in events.iter().zip(watermarks(plan, events)) {
         close(&mut open_events, watermark);
         if event.time + plan.lateness_us >= effective_watermark {
@@ -178,6 +186,7 @@ fn naive_sessions(plan: &Plan, events: &[Event], gap: i64) -> (Vec<Session>, u64
             late_count += 1;
         }
     }
+
     close(&mut open_events, i64::MAX);
     (closed_sessions, late_count)
 }
@@ -219,6 +228,7 @@ fn run_with(mut engine: Engine, plan: &Plan, events: &[Event], restore_at: usize
         }
         late_count += u64::from(push_event(&mut engine, event, &mut emitted_rows) == EventOutcome::Late);
     }
+
     engine.finish(&mut |row| emitted_rows.push(copy_row(row)));
     engine.drain_partials(&mut |_, _| panic!("a window is open"));
     (emitted_rows, late_count)
@@ -232,6 +242,7 @@ fn transfer_partials(pre_aggregator: &mut Engine, mergers: &mut [Engine; 2], emi
         let outcome = merger.merge_partial(&partial, &mut |row| emitted.push(copy_row(row)));
         assert_eq!(outcome, Ok(EventOutcome::Counted), "no partition was idle");
     });
+
     for partition in 0..2 {
         for merger in mergers.iter_mut() {
             if let Some(latest) = pre_aggregator.latest_us(partition) {
@@ -452,6 +463,7 @@ proptest! {
 #[test]
 fn many_open_windows_of_one_key_close_in_order() {
     const COUNT: i64 = 100_000;
+
     for windows in [Windows::Session { gap_us: 5 }, Windows::Tumbling { size_us: 10 }] {
         let plan =
             Plan { aggregates: vec![Aggregate::Count], ..plan(windows, 5 * COUNT, COUNT, Emit::Final) };
@@ -476,6 +488,7 @@ fn an_idle_partition_does_not_hold_back_the_watermark() {
     push_event(&mut engine, &event(1, 25), &mut emitted_rows);
     assert!(emitted_rows.is_empty(), "partition 0 has had no event yet");
     engine.mark_idle(0, &mut |row| emitted_rows.push(copy_row(row)));
+
     assert_eq!(emitted_rows.len(), 1);
     // An old event from the idle partition is late, and does not move the watermark back.
     assert_eq!(push_event(&mut engine, &event(0, 3), &mut emitted_rows), EventOutcome::Late);
@@ -488,6 +501,7 @@ fn windows_close_when_all_partitions_go_idle_in_any_order() {
         let plan = plan(Windows::Tumbling { size_us: 10 }, 0, 0, Emit::Final);
         let mut engine = Engine::new(plan).expect("a plan");
         engine.register_partition(1);
+
         let mut emitted_rows = Vec::new();
         for time in [1, 25] {
             push_event(
@@ -496,6 +510,7 @@ fn windows_close_when_all_partitions_go_idle_in_any_order() {
                 &mut emitted_rows,
             );
         }
+
         for partition in order {
             engine.mark_idle(partition, &mut |row| emitted_rows.push(copy_row(row)));
         }
@@ -517,6 +532,7 @@ fn rejects_state_saved_with_another_plan() {
 #[test]
 fn rejects_invalid_plans() {
     use event_windows::PlanError;
+
     let plan_error = |windows, delay, emit| Engine::new(plan(windows, delay, 0, emit)).err();
     assert_eq!(plan_error(Windows::Tumbling { size_us: 0 }, 0, Emit::Final), Some(PlanError::EmptyWindow));
     assert_eq!(
@@ -527,6 +543,7 @@ fn rejects_invalid_plans() {
         plan_error(Windows::Tumbling { size_us: i64::MAX }, 0, Emit::Final),
         Some(PlanError::DurationTooLong)
     );
+
     assert_eq!(
         plan_error(Windows::Hopping { size_us: 1, hop_us: 2 }, 0, Emit::Final),
         Some(PlanError::GapsBetweenWindows)

@@ -41,6 +41,7 @@ pub trait Files {
             };
             matching_paths = matching_paths.iter().flat_map(matching_children).collect();
         }
+
         matching_paths
     }
 

@@ -36,6 +36,7 @@ impl SysctlParameters {
             }
             Ok::<_, F::Error>(assignments)
         };
+
         let has_ufw = init::is_ufw_enabled(system)?;
         let ufw = if has_ufw { read_files(&["/etc/ufw/sysctl.conf".to_owned()])? } else { Vec::new() };
         if init::is_alpine(system)? {
@@ -50,8 +51,10 @@ impl SysctlParameters {
                 ufw,
             });
         }
+
         let drop_ins = read_files(&system.drop_ins(&sysctl::DIRECTORIES, ".conf"))?;
         let procps = [drop_ins.clone(), read_files(&[sysctl::SYSCTL_CONF.to_owned()])?].concat();
+
         // systemd reads /etc/sysctl.conf only through a link in sysctl.d, which Debian 13 no longer has.
         let is_procps_at_boot = InitSystem::detect(system) != InitSystem::Systemd
             && !init::os_release(system)?.is_some_and(|os| is_debian_13_or_later(&os));
@@ -98,6 +101,7 @@ fn alpine_sysctl_files<F: Files + ?Sized>(system: &F) -> Vec<String> {
         paths.retain(|path| !is_hidden(path));
         paths
     };
+
     let local = "/etc/sysctl.d";
     let runtime = "/run/sysctl.d";
     [
@@ -121,6 +125,7 @@ pub fn built_in_defaults<F: Files + ?Sized>(system: &F, key: &str) -> Result<Vec
         "vm/mmap_min_addr" => ("CONFIG_DEFAULT_MMAP_MIN_ADDR", "", "4096"),
         _ => return Ok(Vec::new()),
     };
+
     let mut defaults = Vec::new();
     for file in [system.glob("/boot/config-*"), system.glob("/lib/modules/*/config")].concat() {
         let config = system.read_text(&file)?.unwrap_or_default();
@@ -135,6 +140,7 @@ pub fn built_in_defaults<F: Files + ?Sized>(system: &F, key: &str) -> Result<Vec
         };
         defaults.push(ConfigValue { text: text.to_owned(), file, line });
     }
+
     Ok(defaults)
 }
 
@@ -157,6 +163,7 @@ pub fn find_module_block<F: Files + ?Sized>(
             if *command == "softdep" {
                 return Ok(None);
             }
+
             if *command == "install" && first_install.is_none() {
                 let is_blocking = matches!(program.rsplit('/').next(), Some("true" | "false"))
                     && !arguments.iter().any(|word| word.contains("modprobe") || word.contains("insmod"));
@@ -164,6 +171,7 @@ pub fn find_module_block<F: Files + ?Sized>(
             }
         }
     }
+
     Ok(first_install.flatten())
 }
 

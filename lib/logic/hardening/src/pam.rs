@@ -67,6 +67,7 @@ pub fn parse(file: &str, text: &str) -> Vec<Entry> {
         if content.is_empty() {
             continue;
         }
+
         let line_number = *first_line.get_or_insert(number);
         if !line.contains('#')
             && let Some(start) = content.strip_suffix('\\')
@@ -75,6 +76,7 @@ pub fn parse(file: &str, text: &str) -> Vec<Entry> {
             rule.push(' ');
             continue;
         }
+
         rule += content;
         let mut tokens = split_tokens(&rule).into_iter();
         let (group, control) = match tokens.next().unwrap_or_default().to_lowercase() {
@@ -87,9 +89,11 @@ pub fn parse(file: &str, text: &str) -> Vec<Entry> {
             let arguments = tokens.collect();
             entries.push(Entry { file, line: line_number, group, control, module, arguments });
         }
+
         rule = String::new();
         first_line = None;
     }
+
     entries
 }
 
@@ -105,6 +109,7 @@ fn split_tokens(rule: &str) -> Vec<String> {
         tokens.push(token.to_owned());
         remaining = tail.trim_start();
     }
+
     tokens
 }
 
@@ -145,6 +150,7 @@ fn expand<F: Files + ?Sized>(
             |entry: &Entry| entry.group.is_empty() || group.is_none_or(|name| name == entry.group);
         Ok(rules.filter(is_selected).collect::<Vec<_>>())
     };
+
     for service in services {
         let mut pending = read_reversed(service)?;
         while let Some(entry) = pending.pop() {
@@ -155,6 +161,7 @@ fn expand<F: Files + ?Sized>(
             }
         }
     }
+
     Ok(entries)
 }
 

@@ -94,15 +94,18 @@ impl PodData {
                 .chain(options::paths_for_key(&runtime_config, key))
                 .collect()
         };
+
         let data_dirs = configured_paths("data-dir", &DEFAULT_DATA_DIRS);
         let kubelet_roots = [
             configured_paths("root-dir", &DEFAULT_KUBELET_ROOTS),
             configured_paths("kubelet-root-dir", &[]),
             join_paths(&data_dirs, &DISTRIBUTION_KUBELET_ROOTS),
         ];
+
         let mut stores: Vec<_> = DEFAULT_STORES.iter().flat_map(|pattern| system.glob(pattern)).collect();
         stores.extend(join_paths(&data_dirs, &DISTRIBUTION_STORES));
         stores.extend(join_paths(&kubelet_roots.concat(), &["pods", "plugins"]));
+
         let containerd_config =
             options::read_matching(system, &join_paths(&data_dirs, &["agent/etc/containerd/config*.toml"]));
         for key in STORE_OPTIONS {
@@ -120,6 +123,7 @@ impl PodData {
         ];
         let manifests = options::read_matching(system, &join_paths(&manifest_directories.concat(), &["*"]));
         let mut volumes = options::volume_paths(&manifests);
+
         // The `nodePathMap` of local-path-provisioner.
         volumes.extend(options::paths_for_key(&manifests, "paths"));
         let bundles = [
@@ -154,6 +158,7 @@ impl PodData {
             })
             .map(|entry| (lossy_string(&entry.source), lossy_string(&entry.target)))
             .collect();
+
         // proc_pid_mountinfo(5): device, root within its file system, mount point.
         let mountinfo = read_file("/proc/self/mountinfo");
         let mounts: Vec<Vec<String>> = mountinfo
@@ -163,6 +168,7 @@ impl PodData {
             })
             .filter(|fields| fields.len() == 3)
             .collect();
+
         let relative_to =
             |path: &str, directory: &str| path[directory.trim_end_matches('/').len()..].to_owned();
         for mount in &mounts {
@@ -176,6 +182,7 @@ impl PodData {
                 )
             }));
         }
+
         let mut sources = Vec::new();
         for (source, target) in &binds {
             for store in &self.stores {
@@ -186,6 +193,7 @@ impl PodData {
                 }
             }
         }
+
         sources
     }
 }

@@ -46,6 +46,7 @@ impl Scale {
         };
         let is_in_range = accepted.min.is_none_or(|min| number.is_some_and(|number| number >= min))
             && accepted.max.is_none_or(|max| number.is_some_and(|number| number <= max));
+
         // A list may remove from the default (`-`) or add to it (`+`, `^`).
         let enabled_algorithms =
             if value.starts_with('-') { "" } else { value.trim_start_matches(['+', '^']) };

@@ -64,12 +64,14 @@ impl ConfigKey<'_> {
         if self.file == PWQUALITY_CONF {
             return pwquality::read(system, self.name);
         }
+
         let mut last_value = None;
         for file in self.sources(system) {
             if let Some((line, text)) = self.last_assignment(&system.read_text(&file)?.unwrap_or_default()) {
                 last_value = Some(ConfigValue { file, line, text });
             }
         }
+
         // Without HOME_MODE, useradd(8) derives the mode of a home directory from UMASK.
         if last_value.is_none() && self.name == "HOME_MODE" {
             return Ok(Self { name: "UMASK", ..*self }.read(system)?.and_then(|umask| {
@@ -106,10 +108,12 @@ impl ConfigKey<'_> {
                 section = Some(name);
                 continue;
             }
+
             let pair = match self.form {
                 SettingSyntax::Words => line.split_once(char::is_whitespace),
                 _ => line.split_once('='),
             };
+
             if let Some((key, value)) = pair
                 && key.trim() == self.name
                 && (self.section.is_none() || self.section == section)
@@ -117,6 +121,7 @@ impl ConfigKey<'_> {
                 last_match = Some((number, self.plain_value(value.trim()).to_owned()));
             }
         }
+
         last_match
     }
 

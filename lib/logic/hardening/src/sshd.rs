@@ -45,9 +45,11 @@ impl Config {
                         Err(error) => include_error = Some(error),
                     }
                 }
+
                 files
             },
         ));
+
         let has_pam = !init::is_alpine(system)?
             || PAM_BUILDS.iter().chain(&["/etc/pam.d/sshd"]).any(|path| system.exists(path));
         include_error.map_or(Ok(Self { path, directives, has_pam, option_count }), Err)
@@ -90,6 +92,7 @@ mod tests {
         let unit = ("/usr/lib/systemd/system/sshd.service", unit);
         let drop_in =
             ("/etc/systemd/system/sshd.service.d/a.conf", "ExecStart=\nExecStart=/sshd -p 22 -Df /other\n");
+
         for (files, expected) in [
             (&[("/etc/ssh/d/.hidden", "MaxAuthTries 9")][..], "1 /etc/ssh/sshd_config:2"),
             (&[unit], "2 /usr/lib/systemd/system/sshd.service:2"),

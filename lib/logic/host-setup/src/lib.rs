@@ -31,6 +31,7 @@ pub fn run(command: &mut Command, input: &[u8]) -> Result<Vec<u8>> {
         ..RunOptions::with_timeout(Duration::from_hours(2))
     };
     let output = process::run(command, &options).context(&context)?;
+
     if output.exit.success() {
         Ok(output.stdout)
     } else {

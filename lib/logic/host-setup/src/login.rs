@@ -66,6 +66,7 @@ impl Login {
             .host_entries()
             .find(|entry| entry.name == host.name)
             .ok_or_else(|| Error::invalid(&context, "no such host"))?;
+
         // A shared connection could lead to the other system.
         let mut options = vec!["ControlPath=none".to_owned()];
         if system == System::Live {
@@ -76,6 +77,7 @@ impl Login {
                 format!("HostKeyAlias={}", Self::LIVE_ALIAS),
             ]);
         }
+
         let password = host
             .ssh
             .sudo_password
@@ -86,6 +88,7 @@ impl Login {
                 )
             })
             .transpose()?;
+
         let sudo = Sudo::new(&entry, host.ssh.user.as_ref().is_some_and(|user| user != "root"), password)
             .map_err(|reason| Error::invalid(context, reason))?;
         let arguments = [
@@ -105,14 +108,17 @@ impl Login {
             ["sh", "-c", script, "sh"].iter().chain(arguments).map(|word| shell_word(word)).collect();
         let mut command = Command::new("ssh");
         command.args(&self.arguments).arg(self.sudo.command(&words.join(" ")));
+
         let output = process::run(
             &mut command,
             &RunOptions { input: self.sudo.input(), ..RunOptions::with_timeout(timeout) },
         )
         .context("running ssh")?;
+
         if let Some(reason) = process::requested_reason() {
             return Err(Error::unavailable(format!("asking {}", self.host), reason));
         }
+
         Ok(match output.exit {
             ProcessExit::Code(0) => Reply::Output(String::from_utf8_lossy(&output.stdout).into_owned()),
             ProcessExit::Code(status) if status != SSH_FAILED => {
@@ -158,16 +164,19 @@ impl Login {
             (Some(name), ..) | (None, name, "22") => name.to_owned(),
             (None, name, port) => format!("[{name}]:{port}"),
         };
+
         let path = PathBuf::from(
             setting("userknownhostsfile").and_then(|files| files.split(' ').next()).unwrap_or_default(),
         );
         let context = format!("writing {}", path.display());
         std::fs::create_dir_all(path.parent().unwrap_or(&path)).context(&context)?;
+
         // ssh-keygen replaces the file, and other hosts are installed at the same time.
         let _lock = files::Lock::acquire_blocking(&path.with_extension("lock")).context(&context)?;
         if path.exists() {
             crate::run(Command::new("ssh-keygen").args(["-R", &name, "-f"]).arg(&path), b"")?;
         }
+
         let mut file = std::fs::File::options().create(true).append(true).open(&path).context(&context)?;
         writeln!(file, "{name} {key}").context(context)
     }

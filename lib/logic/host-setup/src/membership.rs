@@ -29,6 +29,7 @@ fn role_in(output: &str, platform: &Platform, host: &Host) -> Option<&'static st
     else {
         return Some("it may be a member of etcd, whose list cannot be read");
     };
+
     let is_member = |member: &Value| {
         let peers = member["peerURLs"]
             .as_array()
@@ -37,6 +38,7 @@ fn role_in(output: &str, platform: &Platform, host: &Host) -> Option<&'static st
             .filter_map(|url| url.as_str()?.split_once("://")?.1.rsplit_once(':'));
         peers.map(|(address, _)| address.trim_matches(['[', ']'])).chain(member["name"].as_str()).any(is_host)
     };
+
     let node =
         if nodes.split_whitespace().any(is_host) { Some("it is still a node of the cluster") } else { None };
     node.or(members.iter().any(is_member).then_some("it is still a member of etcd"))
@@ -60,6 +62,7 @@ pub fn check(site: &Site, host: &Host) -> Result<Option<Finding>> {
             );
         }
     }
+
     let etcd_hosts =
         platform.hosts.iter().filter(|host| host.has_role(Role::Etcd) || host.has_role(Role::ControlPlane));
     let urls: Vec<_> = etcd_hosts
@@ -67,6 +70,7 @@ pub fn check(site: &Site, host: &Host) -> Result<Option<Finding>> {
         .map(|address| format!("https://{}", std::net::SocketAddr::new(address, 2379)))
         .collect();
     let mut doubt = None;
+
     for plane in platform.control_planes() {
         let reply = Login::new(site, plane, System::Installed)?.run(
             MEMBERS,
@@ -88,6 +92,7 @@ pub fn check(site: &Site, host: &Host) -> Result<Option<Finding>> {
             }
         }
     }
+
     let fix = "bring that control plane back; for a new cluster, switch it off with bmc-control, and install it in the same run";
     doubt.map_or(Ok(None), |why| refuse(&why, fix.to_owned()))
 }
@@ -114,6 +119,7 @@ mod tests {
             role(&format!("cp2\n{others}")).contains("node")
                 && role(&format!("renamed 10.77.0.22\n{others}")).contains("node")
         );
+
         assert!(
             role("cp1\n{\"members\":[{\"peerURLs\":[\"https://10.77.0.22:2380\"]}]}")
                 .contains("still a member")

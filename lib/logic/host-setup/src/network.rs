@@ -86,6 +86,7 @@ fn check_name_servers(platform: &Platform, image: &HostImage) -> Result<()> {
         let hint = "add a name server, or give mirror, security_mirror and ntp by their addresses";
         return invalid("the hosts could not resolve their mirrors and time servers", hint);
     }
+
     Ok(())
 }
 

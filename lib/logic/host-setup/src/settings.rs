@@ -28,11 +28,13 @@ pub fn render(site: &Site, host: &Host, install: &Install) -> Result<Files> {
     let own = host
         .addresses()
         .fold(String::new(), |lines, address| format!("{lines}{address} {full_name}{name}\n"));
+
     let servers =
         image.dns.iter().fold(String::new(), |lines, server| format!("{lines}nameserver {server}\n"));
     files.insert("etc/hostname".into(), format!("{name}\n"));
     files.insert("etc/hosts".into(), format!("127.0.0.1 localhost\n::1 localhost\n{own}"));
     files.insert("etc/resolv.conf".into(), servers);
+
     if !image.ntp.is_empty() {
         files.insert(
             "etc/systemd/timesyncd.conf.d/bareplane.conf".into(),
@@ -52,6 +54,7 @@ pub fn digest(files: &Files) -> String {
 /// Returns the files of systemd-networkd for the links, the bond and the VLAN. The uppermost is the host's `interface`.
 fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install: &Install) -> Files {
     const NO_ADDRESS: &str = "LinkLocalAddressing=no\nIPv6AcceptRA=no\n";
+
     let mut files = Files::new();
     let mtu = platform.network.mtu;
     let mut add = |name: &str, content: String| {
@@ -60,6 +63,7 @@ fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install:
     let section = |selector: &str, link: &str, network: &str| {
         format!("[Match]\n{selector}\n\n[Link]\nMTUBytes={mtu}\n{link}\n[Network]\n{network}")
     };
+
     let mut selector = format!("PermanentMACAddress={}", install.macs.join(" "));
     let name_of = |default: String| host.interface.clone().unwrap_or(default);
     if let Some(mode) = &install.bond {
@@ -76,6 +80,7 @@ fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install:
         );
         selector = format!("Name={name}");
     }
+
     if let Some(id) = install.vlan {
         let name = name_of(format!("vlan{id}"));
         add("trunk.network", section(&selector, NOT_AWAITED, &format!("VLAN={name}\n{NO_ADDRESS}")));
@@ -85,6 +90,7 @@ fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install:
     if let (None, None, Some(name)) = (&install.bond, install.vlan, &host.interface) {
         add("name.link", format!("[Match]\n{selector}\n\n[Link]\nName={name}\n"));
     }
+
     // networkd would remove the virtual address when it restarts.
     let mut addresses = "IPv6AcceptRA=no\nKeepConfiguration=static\n".to_owned();
     for address in host.addresses() {
@@ -95,6 +101,7 @@ fn links(platform: &platform::Platform, image: &HostImage, host: &Host, install:
             _ = writeln!(addresses, "Gateway={gateway}");
         }
     }
+
     add("host.network", section(&selector, "", &addresses));
     files
 }
@@ -111,6 +118,7 @@ mod tests {
         );
         let platform = platform::parse(&text).unwrap();
         let host = Host { interface: Some("lan".into()), ..platform.host("w1").unwrap().clone() };
+
         for (bond, vlan, named_by) in [
             (None, None, "name.link"),
             (Some("802.3ad"), None, "bond.netdev"),
@@ -129,6 +137,7 @@ mod tests {
                 file(named_by).contains("Name=lan\n")
                     && file("host.network").ends_with("Address=10.77.0.31/24\nGateway=10.77.0.1\n")
             );
+
             assert_eq!(files.values().filter(|content| content.contains("\nAddress=")).count(), 1);
 
             for (path, content) in files.iter().filter(|(_, content)| content.contains("[Network]")) {

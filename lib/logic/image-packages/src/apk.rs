@@ -26,6 +26,7 @@ fn parse_paragraph(path: &str, paragraph: &str, owners: &mut FileOwners) -> Resu
     if name.is_empty() || version.is_empty() {
         return Err(format!("a paragraph without name or version: `{name}{version}`"));
     }
+
     let source = if source.is_empty() { name } else { source };
     let purl = Purl::new(PackageType::Apk, name, version).with_qualifier("arch", field("A"));
     let mut package = Package::new(PackageType::Apk, name, version, path);

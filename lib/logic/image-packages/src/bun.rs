@@ -26,6 +26,7 @@ pub(crate) fn parse_lock(path: &str, text: &str) -> Result<Vec<Package>, String>
             "Bun's binary format; create a readable one with `bun install --save-text-lockfile`".to_owned()
         );
     }
+
     let lock: LockFile = serde_json::from_str(&to_strict_json(text)).map_err(|error| error.to_string())?;
     let names_and_versions =
         lock.packages.values().filter_map(|entry| entry.first()?.as_str()?.rsplit_once('@'));
@@ -62,6 +63,7 @@ fn to_strict_json(text: &str) -> String {
         json.push_str(token);
         remaining_text = after;
     }
+
     json
 }
 
@@ -91,6 +93,7 @@ mod tests {
             "own": ["own@workspace:packages/own"],
           },
         }"#;
+
         let names: Vec<_> =
             parse_lock("bun.lock", lock_text).unwrap().into_iter().map(|package| package.purl).collect();
         assert_eq!(names, ["pkg:npm/%40types/node@20.1.0", "pkg:npm/ms@2.1.3"]);

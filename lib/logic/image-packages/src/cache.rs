@@ -29,6 +29,7 @@ pub(crate) fn load(dir: &Path, diff_id: &Digest) -> Option<LayerScan> {
     if header != header_line(entry_body).as_bytes() {
         return None;
     }
+
     let (file_infos, outline) = split_first_line(entry_body)?;
     let file_infos: Vec<(String, FileInfo)> = serde_json::from_slice(file_infos).ok()?;
     let decode_path =
@@ -46,8 +47,10 @@ pub(crate) fn store(dir: &Path, diff_id: &Digest, scan: &LayerScan) -> Result<()
         serde_json::to_vec(&file_infos).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
     entry_body.push(b'\n');
     entry_body.extend(scan.outline.to_bytes());
+
     let content = [header_line(&entry_body).as_bytes(), b"\n", &entry_body].concat();
     std::fs::create_dir_all(dir).map_err(|source| oci::Error::Io { path: dir.to_owned(), source })?;
+
     // No fsync is needed: an entry corrupted by a power failure is a cache miss.
     Ok(files::replace_with(
         &entry_path(dir, diff_id),

@@ -35,6 +35,7 @@ pub(crate) fn parse_auditable(path: &str, file: &[u8]) -> Result<Vec<Package>, S
     let mut list_json = Vec::new();
     let inflate_result = ZlibDecoder::new(compressed_list).take(MAX_LIST_BYTES).read_to_end(&mut list_json);
     inflate_result.map_err(|error| format!("the list of crates: {error}"))?;
+
     let crate_list: CrateList =
         serde_json::from_slice(&list_json).map_err(|error| format!("the list of crates: {error}"))?;
     let linked_crates = crate_list.packages.iter().filter(|entry| entry.kind.as_deref() != Some("build"));

@@ -34,6 +34,7 @@ pub(crate) fn parse_manifest(
     if read.map_err(|error| error.to_string())? as u64 == MAX_MANIFEST_BYTES {
         return Err(format!("unpacks to more than {} MiB", MAX_MANIFEST_BYTES >> 20));
     }
+
     let mut packages = Vec::new();
     for line in serde_json::Deserializer::from_slice(&text).into_iter() {
         let line: Line = line.map_err(|error| error.to_string())?;
@@ -56,6 +57,7 @@ pub(crate) fn parse_manifest(
             _ => {}
         }
     }
+
     Ok(packages)
 }
 

@@ -55,6 +55,7 @@ mod tests {
                 "pkg:composer/symfony/console@v5.4.0"
             );
         }
+
         assert_eq!(parse_installed("x", b"{}").unread.len(), 1);
         assert_eq!(parse_lock("x", entries.as_bytes()).packages[0].confidence, Confidence::Low);
         let partial_scan = parse_installed("x", br#"[{"name":"a/b","version":"1.0.0"},{"name":"a/c"}]"#);

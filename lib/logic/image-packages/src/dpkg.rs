@@ -18,6 +18,7 @@ pub(crate) fn parse_status(path: &str, text: &str) -> FileScan {
         }
         package_fields
     });
+
     FileScan::from_entries(
         path,
         package_fields
@@ -59,6 +60,7 @@ impl<'a> StatusFields<'a> {
         if self.name.is_empty() || self.version.is_empty() {
             return Err(format!("a paragraph without name or version: `{}{}`", self.name, self.version));
         }
+
         // `Source: NAME (VERSION)` is present only as far as it differs from the binary package.
         let (source, source_version) = match self.source.split_once(" (") {
             Some((source, version)) => (source, version.trim_end_matches(')')),
@@ -70,6 +72,7 @@ impl<'a> StatusFields<'a> {
             (false, true) => source.to_owned(),
             _ => format!("{source}@{source_version}"),
         };
+
         let purl = Purl::new(PackageType::Deb, self.name, self.version);
         let mut package = Package::new(PackageType::Deb, self.name, self.version, path);
         package.purl =
@@ -86,6 +89,7 @@ pub(crate) fn record_files(path: &str, text: &str, owners: &mut FileOwners) {
     let file = path.rsplit('/').next().unwrap_or_default();
     let name = file.trim_end_matches(".list").trim_end_matches(".md5sums");
     owners.start_package(name.split(':').next().unwrap_or_default());
+
     for line in text.lines() {
         let path = if file.ends_with(".md5sums") {
             line.split_once("  ").map_or(line, |(_, path)| path)

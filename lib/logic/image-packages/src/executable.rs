@@ -41,9 +41,11 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
     if ![&b"\x7fELF"[..], b"MZ", b"\xcf\xfa\xed\xfe"].iter().any(|magic| window.bytes.starts_with(magic)) {
         return Ok(StreamScan::Nothing);
     }
+
     window.fill_to(HEADER_BYTES)?;
     let data_segment = data_segment_range(&window.bytes);
     let finders = (memmem::Finder::new(golang::BUILD_INFO_MAGIC), memmem::Finder::new(b"\0.dep-v0\0"));
+
     // A marker outside the data segment belongs to an embedded program or to a scanner's string constant, so
     // it is only a fallback.
     let mut fallback = StreamScan::Nothing;
@@ -56,6 +58,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
         {
             return Ok(StreamScan::Runtime(probe.runtime, Some(version)));
         }
+
         is_launcher |= probe.is_some_and(|probe| probe.is_launcher(&window.bytes));
         let mut search_start = 0;
         while let Some(index) =
@@ -70,6 +73,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
                 markers_inspected += 1;
                 marker_scan = window.read_build_info(index)?;
             }
+
             if marker_scan != StreamScan::Nothing && data_segment.contains(&file_offset) {
                 return Ok(marker_scan);
             }
@@ -78,6 +82,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
             }
             search_start = index + 1;
         }
+
         if finders.1.find(&window.bytes).is_some() {
             fallback = StreamScan::NeedsFullRead;
         }
@@ -86,6 +91,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
         }
         window.advance();
     }
+
     let probe = if fallback == StreamScan::Nothing && !is_launcher { probe } else { None };
     Ok(probe.map_or(fallback, |probe| StreamScan::Runtime(probe.runtime, None)))
 }
@@ -161,6 +167,7 @@ fn writable_segment(head: &[u8]) -> Option<Range<u64>> {
                 | u64::from(u32_at(bytes, offset + low, order)?),
         )
     };
+
     let (table_offset, entry_size, count) = if is_64_bit {
         (usize::try_from(read_u64(head, 32)?).ok()?, u16_at(head, 54, order)?, u16_at(head, 56, order)?)
     } else {

@@ -43,6 +43,7 @@ impl FileScan {
                 Err(error) => errors.push(error),
             }
         }
+
         if let Some(first_error) = errors.first() {
             let more_errors_suffix =
                 if errors.len() > 1 { format!("; {} more like it", errors.len() - 1) } else { String::new() };

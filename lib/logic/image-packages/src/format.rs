@@ -232,6 +232,7 @@ impl Format {
         if content.trim_ascii().is_empty() && (is_project_file || matches!(self, Self::Java | Self::Egg)) {
             return FileScan::default();
         }
+
         let mut scan = self.parse(path, content, owners);
         let is_template = || {
             TEMPLATE_MARKERS.iter().any(|marker| memchr::memmem::find(content, marker.as_bytes()).is_some())
@@ -239,6 +240,7 @@ impl Format {
         if is_project_file && !scan.unread.is_empty() && (self == Self::Npm || is_template()) {
             scan.harmless = std::mem::take(&mut scan.unread);
         }
+
         let parsed_count = scan.packages.len();
         scan.packages.retain(|package| !has_placeholder(&package.name) && !has_placeholder(&package.version));
         if scan.packages.len() < parsed_count {
@@ -386,6 +388,7 @@ mod tests {
         ] {
             assert_eq!(scan_file(path, b" \n"), FileScan::default(), "{path}");
         }
+
         for (path, content) in [
             ("app/package.json", "{ \"name\": <%= name %> }"),
             ("app/package.json", "{ \"name\": \"{{name}}\", \"version\": \"1.0.0\" }"),
@@ -395,6 +398,7 @@ mod tests {
             let scan = scan_file(path, content.as_bytes());
             assert_eq!((scan.packages.len(), scan.unread.len(), scan.harmless.len()), (0, 0, 1), "{content}");
         }
+
         for (path, content) in [
             ("app/node_modules/a/package.json", "{ \"name\": "),
             ("app/node_modules/a/package.json", ""),

@@ -58,6 +58,7 @@ pub(crate) fn parse_lock(path: &str, text: &str) -> Result<Vec<Package>, String>
         package.confidence = Confidence::Low;
         packages.push(package);
     }
+
     if packages.is_empty() && !text.contains("DEPENDENCIES") {
         return Err("not a lock file of Bundler".to_owned());
     }
@@ -75,6 +76,7 @@ mod tests {
             parse_gemspec("x", gemspec_text).unwrap()[0].purl,
             "pkg:gem/nokogiri@1.13.10?platform=x86_64-linux"
         );
+
         let legacy_gemspec = "  s.name = %q{a}\n  s.version = Gem::Version.new(\"1.0\")\n";
         assert!(parse_gemspec("x", legacy_gemspec).is_err());
         assert_eq!(

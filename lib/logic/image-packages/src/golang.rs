@@ -87,6 +87,7 @@ pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
     if !uses_pointers(info_bytes) {
         return parse_inline(info_bytes);
     }
+
     let is_64_bit = info_bytes[14] == 8;
     let order = if info_bytes[15] & 1 == 1 { ByteOrder::Big } else { ByteOrder::Little };
     let read_pointer = |bytes: &[u8], offset: usize| {
@@ -97,6 +98,7 @@ pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
             (true, ByteOrder::Little) => Some(word(offset + 4)? << 32 | word(offset)?),
         }
     };
+
     let pointer_size = usize::from(info_bytes[14]);
     let read_memory = |address: u64, length: usize| {
         file.segments().find_map(|segment| segment.data_range(address, length as u64).ok().flatten())
@@ -118,6 +120,7 @@ pub(crate) fn scan_build_info(path: &str, build_info: &BuildInfo) -> FileScan {
     let field =
         |name: &str| build_info.modules.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('\t'));
     let main_package = field("path");
+
     // The Go toolchain's programs and single-file programs use only the standard library.
     let is_toolchain =
         path.rsplit('/').nth(1) == Some("bin") && path.contains("/go/") || path.contains("/pkg/tool/");
@@ -127,12 +130,14 @@ pub(crate) fn scan_build_info(path: &str, build_info: &BuildInfo) -> FileScan {
     if packages.len() > 1 || is_stdlib_only {
         return FileScan { packages, ..FileScan::default() };
     }
+
     if let Some((module, version)) = main_package.and_then(|main_package| {
         let module = module_of_main_package(main_package)?;
         Some((module, ldflags_version(&build_info.modules, module)?))
     }) {
         packages.push(locked_package(PackageType::Golang, module, &version, path));
     }
+
     let main_suffix = main_package.map_or_default(|main_package| format!(" {main_package}"));
     let reason = format!("a Go program{main_suffix} built without modules: it does not list its packages");
     let unread = vec![UnreadableFile { location: path.to_owned(), why: reason }];
@@ -155,6 +160,7 @@ fn module_of_main_package(main: &str) -> Option<&str> {
 fn ldflags_version(settings: &str, module: &str) -> Option<String> {
     const VARIABLES: [&str; 6] =
         ["version", "ver", "appversion", "buildversion", "gitversion", "releaseversion"];
+
     let flags = settings.lines().find_map(|line| line.strip_prefix("build\t-ldflags="))?;
     let candidate = |word: &'_ str| {
         let (symbol, value) = word.trim_prefix("-X=").split_once('=')?;
@@ -165,6 +171,7 @@ fn ldflags_version(settings: &str, module: &str) -> Option<String> {
             package.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
         let is_about_the_build =
             matches!(package.rsplit('/').next()?, "version" | "build" | "buildinfo" | "cmd");
+
         // A variable in another module's package is that module's version, unless the package exists to hold one.
         let rank = match (package == "main", is_own, is_about_the_build) {
             (true, ..) => 0,
@@ -198,6 +205,7 @@ fn list_packages(path: &str, build_info: &BuildInfo) -> Vec<Package> {
         let mut module_columns = line.split('\t');
         let (Some(keyword), Some(name)) = (module_columns.next(), module_columns.next()) else { continue };
         let version = module_columns.next().filter(|version| !version.is_empty());
+
         match keyword {
             // Go records no version for a build from a checkout, or a pseudo-version if it has no tags.
             "mod"
@@ -217,6 +225,7 @@ fn list_packages(path: &str, build_info: &BuildInfo) -> Vec<Package> {
             _ => {}
         }
     }
+
     packages
 }
 
@@ -286,12 +295,14 @@ mod tests {
             let scan = scan_build_info(path, &gopath_build_info);
             assert_eq!((scan.packages.len(), scan.unread.len()), (1, unread), "{path}");
         }
+
         for (main, unread) in [("cmd/go", 0), ("command-line-arguments", 0), ("example.com/a/cmd/a", 1)] {
             let build_info =
                 parse_inline(&encode_build_info("go1.21.0", &format!("path\t{main}\nbuild\t-compiler=gc\n")))
                     .unwrap();
             assert_eq!(scan_build_info("bin/a", &build_info).unread.len(), unread, "{main}");
         }
+
         assert_eq!(
             scan_build_info("bin/app", &parse_inline(&encode_build_info("go1.19.8", MODULE_LIST)).unwrap())
                 .unread,

@@ -26,10 +26,12 @@ pub(crate) fn parse_go_mod(path: &str, text: &str) -> Result<Vec<Package>, Strin
             Some(directive) => directive,
             None => tokens.next().unwrap_or_default(),
         };
+
         if tokens.peek() == Some(&"(") {
             block = Some(directive);
             continue;
         }
+
         match (directive, tokens.collect::<Vec<_>>().as_slice()) {
             ("module", [name]) => module = Some((*name).to_owned()),
             ("require", [name, version]) => {
@@ -42,12 +44,14 @@ pub(crate) fn parse_go_mod(path: &str, text: &str) -> Result<Vec<Package>, Strin
             _ => {}
         }
     }
+
     match module.as_deref() {
         None => return Err("not a go.mod: it has no module".to_owned()),
         // The modules of the Go distribution itself.
         Some("std" | "cmd") => return Ok(Vec::new()),
         Some(_) => {}
     }
+
     for (replaced_module, replacement_module) in &replacements {
         let (Some(old_name), Some(new_name)) = (replaced_module.first(), replacement_module.first()) else {
             continue;
@@ -62,6 +66,7 @@ pub(crate) fn parse_go_mod(path: &str, text: &str) -> Result<Vec<Package>, Strin
             package.confidence = confidence;
         }
     }
+
     Ok(packages)
 }
 
@@ -83,6 +88,7 @@ pub(crate) fn parse_go_sum(path: &str, text: &str) -> Result<Vec<Package>, Strin
             *newest_version = version;
         }
     }
+
     Ok(newest_versions
         .into_iter()
         .map(|(name, version)| locked_package(PackageType::Golang, name, version, path))

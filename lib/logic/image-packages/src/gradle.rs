@@ -23,6 +23,7 @@ fn parse_line(path: &str, line: &str) -> Option<Result<Package, String>> {
     {
         return None;
     }
+
     Some(match artifact.rsplit_once(':') {
         Some((name, version)) if name.contains(':') => {
             Ok(locked_package(PackageType::Maven, name, version, path))

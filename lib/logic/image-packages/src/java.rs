@@ -81,11 +81,13 @@ impl ArchiveScanner {
         if has_extension(path, &SHARED_EXTENSIONS) && !bytes.starts_with(b"PK") {
             return;
         }
+
         let first_index = self.file_scan.packages.len();
         let mut metadata = ArchiveMetadata::default();
         if let Err(reason) = self.scan_entries(path, bytes, depth, &mut metadata) {
             self.file_scan.unread.push(UnreadableFile { location: path.to_owned(), why: reason });
         }
+
         // Packages of nested archives have a different location.
         let declared_packages =
             self.file_scan.packages[first_index..].iter().filter(|package| package.location == path);
@@ -100,6 +102,7 @@ impl ArchiveScanner {
                 self.file_scan.packages.extend(declared_packages.last().cloned());
             }
         }
+
         if !is_plain_zip(path) {
             self.add_guessed_package(path, &declared_packages, &metadata);
         }
@@ -116,6 +119,7 @@ impl ArchiveScanner {
         if declared.iter().any(matches_file_name) {
             return;
         }
+
         let poms: Vec<_> =
             metadata.poms.iter().map(|pom| (pom.group.clone(), pom.artifact.clone())).collect();
         let guess = metadata.hints.guess(stem, &poms);
@@ -126,6 +130,7 @@ impl ArchiveScanner {
             }
             return;
         };
+
         // A single declared artifact with the same version means that the file was only renamed.
         let is_renamed = matches!(declared, [only] if only.version == version && !guess.is_known);
         if !is_renamed {
@@ -166,6 +171,7 @@ impl ArchiveScanner {
                 if depth == MAX_NESTING_DEPTH {
                     return Err(format!("archives nested more than {MAX_NESTING_DEPTH} levels deep"));
                 }
+
                 match self.read_entry(&archive, &entry) {
                     Ok(bytes) => {
                         if let Cow::Owned(unpacked) = &bytes {
@@ -178,10 +184,12 @@ impl ArchiveScanner {
                     }
                 }
             }
+
             if self.file_scan.unread.len() >= MAX_ERRORS {
                 return Err("the rest was not read".to_owned());
             }
         }
+
         Ok(())
     }
 
@@ -195,6 +203,7 @@ impl ArchiveScanner {
         let (start, end) = local_entry.compressed_data_range();
         let to_index = |offset| usize::try_from(offset).unwrap_or(usize::MAX);
         let entry_data = archive.get_ref().get(to_index(start)..to_index(end)).ok_or("ends too early")?;
+
         match entry.compression_method() {
             CompressionMethod::STORE => {
                 self.stored_budget =
@@ -224,18 +233,22 @@ impl ArchiveScanner {
                 .map_or_default(|(_, property)| property.trim())
         };
         let group = property("groupId");
+
         let artifact = property("artifactId");
         let version = property("version");
+
         // Skip incomplete files and templates with unexpanded placeholders.
         if [group, artifact, version].iter().any(|property| property.is_empty() || property.contains("${")) {
             return;
         }
+
         // Microsoft's JDBC driver is published as 12.4.2.jre11, which only its file name says.
         let named_version = file_name(path)
             .strip_suffix(".jar")
             .and_then(|stem| stem.strip_prefix(artifact)?.strip_prefix('-'));
         let version =
             named_version.filter(|named| named.starts_with(&format!("{version}.jre"))).unwrap_or(version);
+
         self.file_scan.packages.push(new_package(
             PackageType::Maven,
             &format!("{group}:{artifact}"),

@@ -19,5 +19,6 @@ pub(crate) fn parse_manifest(path: &str, text: &str) -> Result<Vec<Package>, Str
             registered.filter_map(|table| table.get("version").and_then(Item::as_str).or(julia_version));
         packages.extend(versions.map(|version| locked_package(PackageType::Julia, name, version, path)));
     }
+
     Ok(packages)
 }

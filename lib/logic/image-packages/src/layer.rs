@@ -73,10 +73,12 @@ fn walk(layer: &Layer) -> Result<LayerScan> {
         });
         Ok(())
     };
+
     let outline = layer.walk_readable(&Limits::default(), note_denied, |entry, content| {
         scanner.visit_entry(entry, content)
     })?;
     scanner.parse_rpm_databases();
+
     if !scanner.deferred_executables.is_empty() {
         let deferred_paths = std::mem::take(&mut scanner.deferred_executables);
         let file_infos = scan_files(
@@ -85,6 +87,7 @@ fn walk(layer: &Layer) -> Result<LayerScan> {
         )?;
         scanner.files.extend(file_infos);
     }
+
     scanner.assign_owners();
     Ok(LayerScan { outline, files: scanner.files, missing_reason: None, denied })
 }
@@ -109,6 +112,7 @@ pub(crate) fn scan_files(
                 .map(Format::max_file_bytes)
                 .max();
             let file_content = read_limited(content, max_bytes.unwrap_or(MAX_EXECUTABLE_BYTES))?;
+
             for alias in aliases {
                 let path = lossy_path(alias);
                 let info = match (&file_content, Format::from_path(&path)) {
@@ -122,6 +126,7 @@ pub(crate) fn scan_files(
                 };
                 file_infos.insert(alias.clone(), info);
             }
+
             Ok(())
         },
     )?;
@@ -171,6 +176,7 @@ impl LayerScanner {
             self.files.remove(entry.path);
             self.deferred_executables.remove(entry.path);
         }
+
         let path = String::from_utf8_lossy(entry.path);
         let format = Format::from_path(&path);
         let info = match (entry.kind, format) {
@@ -218,6 +224,7 @@ impl LayerScanner {
             }
             _ => None,
         };
+
         // Files without package information need no record: the layer's file tree already lists them.
         if let Some(info) = info.filter(|info| {
             *info != FileInfo::Packages(FileScan::default()) || format.is_some_and(Format::is_database)
@@ -264,6 +271,7 @@ impl LayerScanner {
             };
             self.files.insert(database, FileInfo::Packages(scan));
         }
+
         for (path, bytes) in pending_rpm_files {
             let scan = rpm::parse_database(&lossy_path(&path), &bytes, &[], &mut self.owners);
             self.files.insert(path, FileInfo::Packages(scan));

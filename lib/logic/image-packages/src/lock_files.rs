@@ -34,16 +34,19 @@ pub(crate) fn filter_not_installed(locked: Vec<Package>, installed: &[Package]) 
             None
         }
     };
+
     let installed_python_names: HashSet<_> = installed.iter().filter_map(python_name).collect();
     let destination = |package: &Package| (package.kind, install_dir(package.kind, &package.location));
     let mut populated_dirs: BTreeSet<_> = locked.iter().map(destination).collect();
     populated_dirs.retain(|(kind, dir)| has_packages_in(installed, *kind, dir));
+
     // `go.mod` selects the version in use, whereas `go.sum` lists everything that was ever downloaded.
     let module_key = |package: &Package, file: &str| {
         Some((package.location.strip_suffix(file)?.to_owned(), package.name.clone()))
     };
     let selected_modules: HashSet<_> =
         locked.iter().filter_map(|package| module_key(package, "go.mod")).collect();
+
     locked
         .into_iter()
         .filter(|package| {
@@ -62,6 +65,7 @@ pub(crate) fn report_unpinned(unpinned: &[Package]) -> Vec<UnreadableFile> {
     for package in unpinned {
         files.entry(&package.location).or_default().push(&package.name);
     }
+
     let to_unread = |(file, names): (&str, Vec<&str>)| {
         let more_names_suffix =
             if names.len() > 5 { format!(" and {} more", names.len() - 5) } else { String::new() };
@@ -97,6 +101,7 @@ fn installed_projects(locked: &[Package], installed: &[Package]) -> HashSet<Stri
         *installed_count += usize::from(is_installed);
         *total += 1;
     }
+
     let is_project_installed = |kind, (installed_count, total): (usize, usize)| match kind {
         PackageType::Gem | PackageType::Npm | PackageType::Pypi => installed_count > 0,
         // A compiled program may hide its packages, and share some with another program that lists them.

@@ -27,6 +27,7 @@ pub(crate) fn parse_package_json(path: &str, text: &[u8]) -> Result<Vec<Package>
     let manifest: Manifest = serde_json::from_slice(text).map_err(|error| error.to_string())?;
     let is_installed = path.contains("node_modules/");
     let is_private = !matches!(manifest.private, Value::Null | Value::Bool(false));
+
     Ok(match (manifest.name, manifest.version) {
         (Some(name), Some(version)) if is_installed || !is_private => {
             vec![new_package(PackageType::Npm, &name, &version, path)]
@@ -73,6 +74,7 @@ pub(crate) fn parse_npm_lock(path: &str, text: &[u8]) -> FileScan {
     if lock.packages.is_empty() {
         collect_v1_dependencies(lock.dependencies, path, &mut packages);
     }
+
     for (key, entry) in lock.packages {
         // Skip the project itself (empty key) and its workspace directories (no `node_modules` in the key).
         let Some((_, name)) = key.rsplit_once("node_modules/") else { continue };
@@ -84,6 +86,7 @@ pub(crate) fn parse_npm_lock(path: &str, text: &[u8]) -> FileScan {
             Err(error) => Some(Err(error)),
         });
     }
+
     FileScan::from_entries(path, packages.into_iter())
 }
 
@@ -100,6 +103,7 @@ fn collect_v1_dependencies(
                 continue;
             }
         };
+
         // `npm:NAME@VERSION` is an alias. Any other version with a colon is a directory or a URL.
         let version = entry.version.as_deref().unwrap_or_default();
         let (name, version) = version
@@ -109,6 +113,7 @@ fn collect_v1_dependencies(
         if !entry.dev && !version.is_empty() && !version.contains(':') {
             packages.push(Ok(locked_npm_package(name, version, path)));
         }
+
         if let Value::Object(inner) = entry.dependencies {
             collect_v1_dependencies(inner.into_iter().collect(), path, packages);
         }
@@ -130,6 +135,7 @@ pub(crate) fn parse_yarn_lock(path: &str, text: &str) -> Result<Vec<Package>, St
             descriptor = line.trim_end_matches(':').split(", ").next().unwrap_or_default().trim_matches('"');
             continue;
         }
+
         let Some(line) = line.strip_prefix("  ").filter(|line| !line.starts_with(' ')) else { continue };
         if let Some(version) = line.strip_prefix("version \"") {
             if let Some((name, range)) = split_descriptor(descriptor) {
@@ -150,6 +156,7 @@ pub(crate) fn parse_yarn_lock(path: &str, text: &str) -> Result<Vec<Package>, St
             }
         }
     }
+
     if packages.is_empty() && !text.contains("yarn lockfile") && !text.contains("__metadata") {
         return Err("not a lock file of yarn".to_owned());
     }
@@ -170,11 +177,13 @@ pub(crate) fn parse_pnpm_lock(path: &str, text: &str) -> Result<Vec<Package>, St
     if !text.contains("lockfileVersion") {
         return Err("not a lock file of pnpm".to_owned());
     }
+
     let mut packages = Vec::new();
     let mut lines = text.lines().skip_while(|line| *line != "packages:").skip(1);
     let version = text.lines().find_map(|line| line.strip_prefix("lockfileVersion:"));
     let is_v5 = version.is_some_and(|version| version.trim_matches([' ', '\'', '"']).starts_with("5."));
     let mut package_key = None;
+
     loop {
         let line = lines.next().filter(|line| line.is_empty() || line.starts_with(' '));
         let next_key = line.and_then(|line| line.strip_prefix("  ")).filter(|line| !line.starts_with(' '));
@@ -186,6 +195,7 @@ pub(crate) fn parse_pnpm_lock(path: &str, text: &str) -> Result<Vec<Package>, St
             }
             package_key = next_key.filter(|next_key| !next_key.is_empty());
         }
+
         match line.map(str::trim) {
             None => return Ok(packages),
             Some("dev: true") => package_key = None,
@@ -227,10 +237,12 @@ mod tests {
             names(parse_package_json("opt/yarn/package.json", br#"{"name":"yarn","version":"1.22.19"}"#)),
             ["yarn@1.22.19"]
         );
+
         assert_eq!(
             names(parse_package_json("a/node_modules/b/package.json", br#"{"type":"module"}"#)),
             [""; 0]
         );
+
         let with_bom = "\u{feff}{\"name\":\"b\",\"version\":\"1.0.0\",\"private\":\"true\"}".as_bytes();
         assert_eq!(names(parse_package_json("a/node_modules/b/package.json", with_bom)), ["b@1.0.0"]);
         assert_eq!(names(parse_package_json("b/package.json", with_bom)), [""; 0]);
@@ -249,6 +261,7 @@ mod tests {
             names(Ok(parse_npm_lock("package-lock.json", v1).packages)),
             ["a@1.0.0", "b@2.0.0", "e@4.0.0"]
         );
+
         let v3 = br#"{"lockfileVersion":3,"packages":{
             "":{"name":"app","version":"0.1.0"},
             "lib/x":{"version":"1.0.0"},

@@ -55,6 +55,7 @@ pub(crate) fn parse_lock(path: &str, text: &[u8]) -> Result<Vec<Package>, String
     let mut entries: Vec<_> = lock.dependencies.values().flatten().collect();
     entries.sort_unstable_by_key(|(name, entry)| (*name, &entry.resolved));
     entries.dedup_by_key(|(name, entry)| (*name, &entry.resolved));
+
     let resolved_versions =
         entries.into_iter().filter_map(|(name, entry)| Some((name, entry.resolved.as_ref()?)));
     let to_package = |(name, version): (&String, &String)| {
@@ -79,6 +80,7 @@ pub(crate) fn parse_xml_list(path: &str, text: &str) -> Result<Vec<Package>, Str
             }
             _ => return None,
         };
+
         let version = version.trim().trim_matches(['[', ']']);
         let is_literal = |text: &str| !text.is_empty() && !text.contains(['$', '*', ',']);
         if is_literal(name) && is_literal(version) {

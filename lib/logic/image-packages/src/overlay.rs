@@ -26,6 +26,7 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
         distro: distro.clone(),
         ..PackageList::default()
     };
+
     let mut installed_packages = Vec::new();
     let mut locked_packages = Vec::new();
     let mut unread_locks = Vec::new();
@@ -39,6 +40,7 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
         } else {
             package_list.unread.extend(scan.unread.iter().cloned());
         }
+
         let packages = if kind.is_some() { &mut locked_packages } else { &mut installed_packages };
         packages.extend(stack.attribute_to_layers(*layer, path, scan).into_iter().map(
             |(layer, mut package)| {
@@ -48,6 +50,7 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
             },
         ));
     }
+
     // An unreadable lock file does not matter if its packages are installed next to it.
     let is_installed = |kind: Option<PackageType>, file: &UnreadableFile| {
         kind.is_some_and(|kind| {
@@ -57,6 +60,7 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
     package_list.unread.extend(
         unread_locks.into_iter().filter(|(kind, file)| !is_installed(*kind, file)).map(|(_, file)| file),
     );
+
     let (unpinned_packages, locked_packages): (Vec<_>, _) =
         filter_not_installed(locked_packages, &installed_packages)
             .into_iter()
@@ -65,6 +69,7 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
     installed_packages.extend(locked_packages);
     chisel::remove_duplicates(&mut installed_packages);
     Runtime::remove_packaged(&mut installed_packages);
+
     let missing_database = stack.check_missing_database(&files, &installed_packages, &package_list.unread);
     package_list.unread.extend(missing_database);
     package_list.unread.extend(image.layers.iter().zip(scans).filter_map(|(layer, scan)| {
@@ -73,6 +78,7 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
     }));
     package_list.unread.extend(scans.iter().flat_map(|scan| scan.denied.iter().cloned()));
     package_list.unread.sort_unstable();
+
     package_list.harmless.sort_unstable();
     let mut bom = Bom { packages: installed_packages, list: package_list };
     bom.sort_and_count();
@@ -112,6 +118,7 @@ impl<'a> LayerStack<'a> {
                         continue;
                     }
                 };
+
                 let Some(link_target) = link_target else { continue };
                 match (self.scans[link_target.layer].files.get(&link_target.path), info) {
                     // The symlink's target is already listed under its own path.
@@ -131,6 +138,7 @@ impl<'a> LayerStack<'a> {
                 }
             }
         }
+
         for (layer, requests) in unscanned_targets {
             for (path, info) in scan_files(&image.layers[layer], &requests)? {
                 // Attribute the file to the layer that added the link.
@@ -177,6 +185,7 @@ impl<'a> LayerStack<'a> {
             });
             current_layer = lower_layer;
         }
+
         packages
     }
 
@@ -203,6 +212,7 @@ impl<'a> LayerStack<'a> {
         if packages.iter().any(|package| package.kind.is_distro()) {
             return None;
         }
+
         let is_database =
             |path: &&Vec<u8>| Format::from_path(&lossy_path(path)).is_some_and(Format::is_database);
         if let Some(path) = files.keys().find(is_database) {
@@ -213,11 +223,13 @@ impl<'a> LayerStack<'a> {
                 Some(UnreadableFile { location: lossy_path(path), why: "lists no package".to_owned() })
             };
         }
+
         if let Some(deleted_database) = self.scans.iter().flat_map(|scan| scan.files.keys()).find(is_database)
         {
             let reason = "removed by a later layer, but its packages are still there".to_owned();
             return Some(UnreadableFile { location: lossy_path(deleted_database), why: reason });
         }
+
         files.iter().find_map(|(path, (_, info))| {
             let FileInfo::Release(Some(release)) = info else { return None };
             let reason = format!("says {release}, but no supported list of packages was found");
@@ -239,6 +251,7 @@ fn relocate(info: &FileInfo, from: &[u8], to: &[u8]) -> FileInfo {
             *location = format!("{to}{suffix}");
         }
     }
+
     FileInfo::Packages(scan)
 }
 

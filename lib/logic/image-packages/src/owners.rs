@@ -44,6 +44,7 @@ fn path_hash(parts: &[&[u8]]) -> u64 {
             hash = Fnv1a::default();
         }
     }
+
     for byte in path {
         hash.update(byte);
     }

@@ -22,9 +22,11 @@ pub(crate) fn parse_metadata(path: &str, text: &str) -> Result<Vec<Package>, Str
             _ => {}
         }
     }
+
     if !name.is_empty() && !version.is_empty() {
         return Ok(vec![new_package(PackageType::Pypi, name, version, path)]);
     }
+
     // Fall back to the path, which contains `NAME-VERSION.dist-info` or `NAME-VERSION-py3.11.egg-info`.
     let mut info_dirs = path.rsplit('/').filter_map(|part| part.strip_suffix("-info")?.rsplit_once('.'));
     let name_and_version = info_dirs.next().and_then(|(stem, _)| stem.split_once('-'));
@@ -85,6 +87,7 @@ fn parse_requirement(line: &str) -> Option<(&str, &str)> {
     if !name.starts_with(|first: char| first.is_ascii_alphanumeric()) {
         return None;
     }
+
     // `name[extra]`
     let specifier = specifier.trim_start();
     let specifier = specifier
@@ -98,6 +101,7 @@ fn parse_requirement(line: &str) -> Option<(&str, &str)> {
     {
         return Some((name, version));
     }
+
     let is_unpinned = specifier.is_empty() || specifier.starts_with(['=', '>', '<', '~', '!', '(']);
     if is_unpinned && marker.is_empty() { Some((name, "")) } else { None }
 }

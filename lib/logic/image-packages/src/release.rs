@@ -38,6 +38,7 @@ fn parse_os_release(text: &str) -> Option<String> {
         let name = field("PRETTY_NAME")?;
         if id == "debian" && name.ends_with("/sid") { Some("sid".to_owned()) } else { None }
     });
+
     let mut version = version.unwrap_or_default();
     // Each service pack of openEuler has its own advisories, and only `VERSION` names it: `22.03 (LTS-SP3)`.
     if let Some(name) = field("VERSION").filter(|name| id == "openEuler" && name.contains("LTS")) {

@@ -119,6 +119,7 @@ fn python_version<'a>(bytes: &'a [u8], series: &str) -> Option<&'a str> {
 fn redis_build_version(bytes: &[u8]) -> Option<&str> {
     const DOCKER_HOSTNAME_BYTES: usize = 12;
     const TIME_DIGITS: usize = 10;
+
     let is_version = |text: &&str| text.split('.').map(|part| part.parse::<u8>().is_ok()).eq([true; 3]);
     memmem::find_iter(bytes, b"000000000\0").find_map(|index| {
         let before = &bytes[index.saturating_sub(CONTEXT_BYTES / 2)..index];
@@ -148,6 +149,7 @@ pub(crate) fn scan_result(runtime: Runtime, version: Option<&str>, path: &str) -
         let why = format!("it may be {}, but has no version string", runtime.name());
         scan.harmless.push(UnreadableFile { location: path.to_owned(), why });
     }
+
     scan
 }
 
@@ -187,6 +189,7 @@ mod tests {
             let version = Probe::for_path(path).unwrap().find_version(content.as_bytes());
             assert_eq!(version.as_deref(), expected, "{content:?}");
         }
+
         assert!(
             ["bin/python3", "lib/libpython3.so", "bin/nodemon", "bin/phpize"]
                 .iter()

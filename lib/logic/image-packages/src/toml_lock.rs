@@ -16,6 +16,7 @@ pub(crate) fn parse(kind: PackageType, path: &str, text: &str) -> FileScan {
         Ok(document) => document,
         Err(error) => return FileScan::unreadable(path, error.message()),
     };
+
     // Only `pylock.toml` uses the key `packages`.
     let tables = ["package", "packages"].map(|name| document.get(name).and_then(Item::as_array_of_tables));
     let tables: Vec<_> = tables.into_iter().flatten().flat_map(|tables| tables.iter()).collect();
@@ -29,6 +30,7 @@ pub(crate) fn parse(kind: PackageType, path: &str, text: &str) -> FileScan {
 fn parse_package(kind: PackageType, path: &str, table: &Table) -> Option<Result<Package, String>> {
     let string_field = |name: &str| table.get(name).and_then(Item::as_str);
     let Some(name) = string_field("name") else { return Some(Err("a package without a name".to_owned())) };
+
     // Packages without a version or from a local directory belong to the project. Cargo omits their `source`.
     let is_local = match (kind, table.get("source")) {
         (PackageType::Cargo, source) => source.is_none(),
@@ -38,6 +40,7 @@ fn parse_package(kind: PackageType, path: &str, table: &Table) -> Option<Result<
         }
         _ => table.contains_key("directory"),
     };
+
     let groups = table.get("groups").and_then(Item::as_array);
     let groups: Vec<_> =
         groups.into_iter().flat_map(|groups| groups.iter()).filter_map(|group| group.as_str()).collect();
@@ -46,6 +49,7 @@ fn parse_package(kind: PackageType, path: &str, table: &Table) -> Option<Result<
     if is_local || is_dev_only {
         return None;
     }
+
     let version = string_field("version")?;
     Some(Ok(locked_package(kind, name, version, path)))
 }
@@ -67,9 +71,11 @@ mod tests {
             [[package]]\nname = \"mypy\"\nversion = \"1.0.0\"\ncategory = \"dev\"\n\n\
             [[package]]\nname = \"own\"\nversion = \"0.1.0\"\n[package.source]\ntype = \"directory\"\nurl = \"../own\"\n";
         assert_eq!(names(PackageType::Pypi, poetry), ["jinja2@3.1.2"]);
+
         let uv = "version = 1\r\n\r\n[[package]]\r\nname = \"app\"\r\nversion = \"0.1.0\"\r\nsource = { editable = \".\" }\r\n\r\n\
             [[package]]\r\nname = \"idna\"\r\nversion = \"3.6\"\r\nsource = { registry = \"https://example.org\" }\r\n";
         assert_eq!(names(PackageType::Pypi, uv), ["idna@3.6"]);
+
         let pylock = "lock-version = \"1.0\"\n[[packages]]\nname = \"idna\"\nversion = \"3.6\"\n[[packages]]\nname = \"own\"\ndirectory = { path = \".\" }\n";
         assert_eq!(names(PackageType::Pypi, pylock), ["idna@3.6"]);
         assert_eq!(names(PackageType::Pypi, "version = 1\n"), [""; 0]);

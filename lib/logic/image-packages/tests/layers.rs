@@ -22,6 +22,7 @@ impl Layer {
         header[156] = kind;
         header[157..157 + link.len()].copy_from_slice(link.as_bytes());
         header[257..265].copy_from_slice(b"ustar\x0000");
+
         let header_checksum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();
         header[148..155].copy_from_slice(format!("{header_checksum:06o}\0").as_bytes());
         self.0.extend(header);
@@ -74,10 +75,12 @@ impl ImageFixture {
             "rootfs": {"type": "layers", "diff_ids": digests}, "history": steps});
         let names: Vec<_> = (0..layers.len()).map(|index| format!("{index}/layer.tar")).collect();
         let manifest = json!([{"Config": "config.json", "RepoTags": ["app:1"], "Layers": names}]);
+
         let mut archive = Layer::default();
         for (name, layer) in names.iter().zip(&layers) {
             archive = archive.file(name, layer);
         }
+
         let archive =
             archive.file("config.json", config.to_string()).file("manifest.json", manifest.to_string());
         let path = self.dir.path().join("app.tar");
@@ -136,6 +139,7 @@ fn attributes_a_package_to_the_layer_that_added_its_version() {
     let layers: Vec<_> =
         bom.packages.iter().map(|package| (package.name.as_str(), layer_index(package))).collect();
     assert_eq!(layers, [("apt", 0), ("curl", 1), ("jq", 2), ("libc6", 1)]);
+
     let libc = packages_named(&bom, "libc6")[0];
     assert_eq!(libc.purl, "pkg:deb/debian/libc6@2.36-9%2Bdeb12u4?arch=amd64&distro=debian-12");
     assert_eq!(libc.layer.as_ref().unwrap().created_by.as_deref(), Some("step 1"));
@@ -184,6 +188,7 @@ fn omits_packages_that_a_higher_layer_removes() {
     for name in ["a", "b", "c", "d", "e"] {
         base_layer = base_layer.file(&metadata_path(name), metadata(name, "1"));
     }
+
     let base_layer = base_layer.file("opt/x/f-1.dist-info/METADATA", metadata("f", "1"));
     let upper_layer = Layer::default()
         .file("lib/a-1.dist-info/.wh.METADATA", "")
@@ -233,6 +238,7 @@ fn reports_an_empty_deleted_or_invalid_database() {
             bom.list.unread
         );
     }
+
     assert!(scan_layers(&[Layer::default().file("hello", "world")]).list.unread.is_empty());
 }
 
@@ -246,6 +252,7 @@ fn scans_an_rpm_image_with_only_usr_lib_os_release() {
         .file("var/lib/rpm/rpmdb.sqlite", database);
     let bom = scan_layers(&[layer]);
     assert_eq!(bom.packages.len(), 42);
+
     let big_package = packages_named(&bom, "big")[0];
     assert_eq!(
         big_package.purl,
@@ -265,6 +272,7 @@ fn uses_a_lock_file_only_if_its_packages_are_not_installed() {
     let bom = scan_layers(&[layer]);
     let actual: Vec<_> =
         bom.packages.iter().map(|p| (p.location.as_str(), p.name.as_str(), p.confidence)).collect();
+
     assert_eq!(
         actual,
         [
@@ -356,6 +364,7 @@ fn go_executable(version: &str) -> Vec<u8> {
     (program[64], program[68], program[73], program[97]) = (1, 6, 16, 16);
     program.extend(b"\xff Go buildinf:\x08\x02");
     program.extend([0; 16]);
+
     program.push(u8::try_from(version.len()).unwrap());
     program.extend(version.as_bytes());
     program.resize(8192, 0);
@@ -382,6 +391,7 @@ fn reuses_cached_layer_scans() {
             .file("etc/os-release", DEBIAN_OS_RELEASE)
             .file(DPKG_STATUS_PATH, dpkg_status(&[("apt", "2.6")]))
     };
+
     let upper_layer =
         || Layer::default().file("x/a-1.dist-info/METADATA", metadata("a", "1")).file("x/.wh.b", "");
     let image = fixture.image(&[base_layer(), upper_layer()]);
@@ -394,6 +404,7 @@ fn reuses_cached_layer_scans() {
     let offset = memchr::memmem::find(&archive_bytes, b"ID=debian").unwrap();
     archive_bytes[offset] = b'X';
     fs::write(&archive, &archive_bytes).unwrap();
+
     let image = open(&archive);
     assert_eq!(image_packages::scan_image(&image, "app", Some(&fixture.cache())).unwrap(), first_bom);
 
@@ -405,6 +416,7 @@ fn reuses_cached_layer_scans() {
         cache_entry[middle] ^= 1;
         fs::write(&path, cache_entry).unwrap();
     }
+
     assert!(
         image_packages::scan_image(&image, "app", Some(&fixture.cache())).is_err(),
         "the rescanned layer has a wrong digest"
@@ -425,6 +437,7 @@ fn a_root_directory_is_read_like_an_image() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, content).unwrap();
     }
+
     let bom = image_packages::scan_image(&oci::Image::from_tree(root.path()), "root", None).unwrap();
     assert_eq!(bom.packages[0].purl, "pkg:deb/debian/apt@2.6?arch=amd64&distro=debian-12");
     assert_eq!(bom.packages[0].layer, None);
@@ -444,6 +457,7 @@ fn ignores_locked_gems_that_bundler_left_out_of_another_directory() {
             .file("usr/local/lib/ruby/specifications/default/json.gemspec", gemspec("json", "2.7.1"))
     };
     assert_eq!(scan_layers(&[ruby()]).packages.len(), 3, "a default gem does not show an installed bundle");
+
     let bundle =
         Layer::default().file("usr/local/bundle/specifications/puma.gemspec", gemspec("puma", "6.5.0"));
     assert_eq!(purls(&scan_layers(&[ruby(), bundle])), ["pkg:gem/json@2.7.1", "pkg:gem/puma@6.5.0"]);
@@ -473,6 +487,7 @@ fn lists_runtimes_unless_the_distribution_installed_them() {
             [b"\x7fELF".as_slice(), &[0; 64], b"nginx version: nginx/1.27.3\n"].concat(),
         )
         .file("opt/app/release", "1.0\n")]);
+
     assert_eq!(
         purls(&bom)[1..],
         ["pkg:generic/java@17.0.9", "pkg:generic/nginx@1.27.3", "pkg:generic/node@22.11.0"]
@@ -494,6 +509,7 @@ fn lists_packages_of_conda_r_julia_and_old_nuget_projects() {
             "[[deps.Dates]]\nuuid = \"1\"\n[[deps.HTTP]]\nuuid = \"2\"\nversion = \"1.10.0\"\n",
         )
         .file("web/packages.config", r#"<packages><package id="A.B" version="6.0.4"/></packages>"#)]);
+
     let expected = [
         "pkg:conda/zlib@1.3.1?build=h1_2",
         "pkg:cran/gh@1.4.1",

@@ -63,6 +63,7 @@ pub(crate) fn sign(key: &PrivateKey, image: &Digest) -> Result<Vec<u8>, KeyError
         payload_type: STATEMENT_MEDIA_TYPE.to_owned(),
         signatures: vec![Signature { sig: BASE64.encode(&signature) }],
     };
+
     let bundle = json!({
         "mediaType": BUNDLE_MEDIA_TYPE,
         "verificationMaterial": {"publicKey": {"hint": key.public().hint()}},
@@ -110,9 +111,11 @@ mod tests {
         let bundle = sign(&key, &image).unwrap();
         assert!(verifies(&bundle, &key.public(), &image));
         assert!(!verifies(&bundle, &key.public(), &other_image));
+
         let other_keys = crate::TrustedKeys::parse(OTHER_PUBLIC_KEY).unwrap();
         let other_key = other_keys.for_repository("r.lan/a").remove(0).unwrap();
         assert!(!verifies(&bundle, &other_key, &image));
+
         // An attestation by the same key is not a signature of the image.
         let statement = json!({"subject": [{"digest": {"sha256": image.hex()}}], "predicateType": "https://slsa.dev/provenance/v1"});
         let statement = statement.to_string().into_bytes();

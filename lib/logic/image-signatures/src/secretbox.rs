@@ -55,6 +55,7 @@ pub(crate) fn decrypt(encrypted_key: &[u8], password: &str) -> Result<Option<Vec
     else {
         return Err("its encryption is not supported".to_owned());
     };
+
     let decode = |text: &str| BASE64.decode(text.as_bytes()).map_err(|_| "it is broken".to_owned());
     let salt = decode(&kdf.salt)?;
     let nonce = decode(&cipher.nonce)?;
@@ -98,11 +99,13 @@ mod tests {
             "c0dfc17c98dce87b4da7f011ec48c97271d2c20f9b928fe2270d6fb863d51738b48eeee314a7cc8ab932164548e526ae",
             "90224368517acfeabd6bb3732bc0e9da99832b61ca01b6de56244a9e88d5f9b37973f622a43d14a6599b1f654cb45a74e355a5"
         ));
+
         let plaintext = decode(concat!(
             "be075fc53c81f2d5cf141316ebeb0c7b5228c52a4c62cbd44b66849b64244ffce5ecbaaf33bd751a1ac728d45e6c61296cdc3c01233561f4",
             "1db66cce314adb310e3be8250c46f06dceea3a7fa1348057e2f6556ad6b1318a024a838f21af1fde048977eb48f59ffd4924ca1c60902e52",
             "f0a089bc76897040e082f937763848645e0705"
         ));
+
         let key = key.try_into().unwrap();
         let nonce = nonce.try_into().unwrap();
         assert_eq!(unbox(&key, &nonce, &secretbox).unwrap(), plaintext);

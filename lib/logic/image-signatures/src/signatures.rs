@@ -66,6 +66,7 @@ impl<'a> Signatures<'a> {
         if keys.is_empty() {
             self.repository.warn(&format!("no key is trusted for {name}"));
         }
+
         let mut status = SignatureStatus::Unsigned;
         for key in keys {
             let Some(key) = key else {
@@ -77,6 +78,7 @@ impl<'a> Signatures<'a> {
                 return Ok((status, Some(key)));
             }
         }
+
         Ok((status, None))
     }
 
@@ -89,6 +91,7 @@ impl<'a> Signatures<'a> {
             }
             status = SignatureStatus::OtherKeysOnly(descriptor.digest);
         }
+
         // Other tools, such as cosign 3, store signatures only as referrers.
         match self.verify_referrers(key)? {
             SignatureStatus::Unsigned => Ok(status),
@@ -127,6 +130,7 @@ impl<'a> Signatures<'a> {
                 signatures.push((descriptor.digest, manifest));
             }
         }
+
         Ok(signatures)
     }
 
@@ -155,6 +159,7 @@ impl<'a> Signatures<'a> {
                 return Ok(status);
             }
         }
+
         self.add_to(&manifest?.ok_or_else(not_found)?.0, key)
     }
 
@@ -198,9 +203,11 @@ impl<'a> Signatures<'a> {
         let mut layer = Descriptor::from_content(PAYLOAD_MEDIA_TYPE, &claim);
         layer.annotations.insert(SIGNATURE_ANNOTATION.to_owned(), BASE64.encode(&signature));
         self.repository.push_bytes(&layer, &claim)?;
+
         for _ in 0..MAX_WRITE_ATTEMPTS {
             let previous_manifest = self.read_manifest(&signature_tag(self.digest))?;
             let mut layers = Vec::new();
+
             // The first signature dates the build. A later one, as for a new key, must not make it the newest.
             let mut signed_at = values::time::format_millis(SystemTime::now()).to_string();
             if let Some((descriptor, manifest)) = &previous_manifest {
@@ -215,6 +222,7 @@ impl<'a> Signatures<'a> {
                     signed_at.clone_from(first_signed_at);
                 }
             }
+
             layers.push(layer.clone());
             // The next iteration checks that no concurrent writer has overwritten this write.
             self.write_signature_manifest(
@@ -224,6 +232,7 @@ impl<'a> Signatures<'a> {
                 previous_manifest.map(|(descriptor, _)| descriptor.digest).as_ref(),
             )?;
         }
+
         Err(oci::Error::Unreadable(format!(
             "{} keeps changing: other writers are active",
             signature_tag(self.digest)
@@ -247,6 +256,7 @@ impl<'a> Signatures<'a> {
             bundle::sign(key, self.digest).map_err(|error| oci::Error::Unreadable(error.to_string()))?;
         let layer = Descriptor::from_content(BUNDLE_MEDIA_TYPE, &bundle);
         self.repository.push_bytes(&layer, &bundle)?;
+
         let config = Descriptor::from_content(media_type::EMPTY, b"{}");
         self.repository.push_bytes(&config, b"{}")?;
         let content_annotation = ("dev.sigstore.bundle.content".to_owned(), "dsse-envelope".to_owned());
@@ -281,6 +291,7 @@ impl<'a> Signatures<'a> {
         }))?;
         let config_descriptor = Descriptor::from_content(media_type::CONFIG, &config);
         self.repository.push_bytes(&config_descriptor, &config)?;
+
         let manifest = to_json(&Manifest {
             schema_version: 2,
             media_type: Some(media_type::MANIFEST.to_owned()),
@@ -290,6 +301,7 @@ impl<'a> Signatures<'a> {
             subject: image.cloned(),
             annotations: BTreeMap::from([(CREATED_ANNOTATION.to_owned(), signed_at)]),
         })?;
+
         let manifest_descriptor = Descriptor::from_content(media_type::MANIFEST, &manifest);
         self.repository.push_manifest(
             &manifest_descriptor,
@@ -312,6 +324,7 @@ impl<'a> Signatures<'a> {
             if layer.media_type != PAYLOAD_MEDIA_TYPE && !is_bundle(layer) {
                 continue;
             }
+
             let payload = match self.read_payload(layer) {
                 Ok(payload) => payload,
                 // Skip a broken layer, or any client with push access could use one to hide a valid
@@ -319,6 +332,7 @@ impl<'a> Signatures<'a> {
                 Err(error) if error.kind() == FaultKind::Invalid => continue,
                 Err(error) => return Err(error),
             };
+
             let signature = layer.annotations.get(SIGNATURE_ANNOTATION);
             let signature =
                 signature.and_then(|text| BASE64.decode(text.as_bytes()).ok()).unwrap_or_default();
@@ -331,6 +345,7 @@ impl<'a> Signatures<'a> {
                 return Ok(true);
             }
         }
+
         Ok(false)
     }
 

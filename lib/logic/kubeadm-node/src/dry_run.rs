@@ -84,9 +84,11 @@ impl<'a> DryRun<'a> {
         let config = format!("{}/kubeadm.yaml", self.directory);
         fs::write(self.node.root.path(&config), kubeadm::to_yaml_documents(documents))
             .context("writing kubeadm's configuration")?;
+
         let context = format!("running kubeadm init phase {}", phase.join(" "));
         let args = [&["init", "phase"], phase, &["--config", &config]].concat();
         let timeout = if phase[0] == "preflight" { PULL_TIMEOUT } else { PHASE_TIMEOUT };
+
         match self.node.kubeadm(&self.program, &args, timeout).run_with_env(variables) {
             // These phases need no server, so running them again cannot help.
             Err(error @ RunError::Failed(_)) if !matches!(phase[0], "upload-config" | "preflight") => {

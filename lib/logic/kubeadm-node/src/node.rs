@@ -133,6 +133,7 @@ impl Node {
             "bareplane-logs-metadata*",
             "bareplane-logs-pods*",
         ]);
+
         let options = process::RunOptions::with_timeout(Duration::from_mins(2));
         if self.is_live && !process::run(&mut command, &options).is_ok_and(|output| output.exit.success()) {
             fault::log::warn("restarting Bareplane's services has failed: see `systemctl --failed`");

@@ -31,6 +31,7 @@ pub(crate) fn flags(cluster: &Cluster) -> Vec<(&str, String)> {
             ("audit-log-maxsize", audit.max_size_mb.to_string()),
         ]);
     }
+
     flags.extend(cluster.oidc.iter().flat_map(oidc_flags));
     if cluster.encryption.is_some() {
         flags.push((ENCRYPTION_FLAG.trim_start_matches('-'), ENCRYPTION_CONFIG.to_owned()));
@@ -41,6 +42,7 @@ pub(crate) fn flags(cluster: &Cluster) -> Vec<(&str, String)> {
     if cluster.kubelet_certificates == Some(KubeletCertificates::Verified) {
         flags.push(("kubelet-certificate-authority", format!("{PKI_DIR}/ca.crt")));
     }
+
     flags.extend(crate::document::flag_list(&cluster.api_server.flags));
     flags
 }
@@ -61,6 +63,7 @@ fn oidc_flags(oidc: &Oidc) -> Vec<(&str, String)> {
         ("oidc-groups-prefix", oidc.groups_prefix.clone().filter(|prefix| prefix != platform::NO_PREFIX)),
         ("oidc-signing-algs", algorithms),
     ];
+
     let claims =
         oidc.required_claims.iter().map(|(name, value)| ("oidc-required-claim", format!("{name}={value}")));
     flags.into_iter().filter_map(|(name, value)| Some((name, value?))).chain(claims).collect()
@@ -78,6 +81,7 @@ pub(crate) fn add_volumes(cluster: &Cluster, config: &mut Value) -> Result<()> {
     if cluster.pod_security.is_some() || !cluster.api_server.files.is_empty() {
         volumes.push((ApiServer::FILES_VOLUME, ApiServer::FILES_DIR, true));
     }
+
     // kubeadm mounts only the directory of its certificates.
     let is_pki_mounted =
         config["certificatesDir"].as_str().is_none_or(|dir| Path::new(dir) == Path::new(PKI_DIR));
@@ -87,6 +91,7 @@ pub(crate) fn add_volumes(cluster: &Cluster, config: &mut Value) -> Result<()> {
              API server's flag kubelet-certificate-authority",
         );
     }
+
     let has_oidc_ca = cluster.oidc.as_ref().is_some_and(|oidc| oidc.ca.is_some());
     if !is_pki_mounted && (has_oidc_ca || cluster.encryption.is_some()) {
         volumes.push(("default-pki", PKI_DIR, true));
@@ -94,6 +99,7 @@ pub(crate) fn add_volumes(cluster: &Cluster, config: &mut Value) -> Result<()> {
     if volumes.is_empty() {
         return Ok(());
     }
+
     let mut mounts = config["apiServer"]["extraVolumes"].as_array().cloned().unwrap_or_default();
     for (name, dir, is_read_only) in volumes {
         if mounts.iter().any(|mount| mount["name"] == name || mount["mountPath"] == dir) {
@@ -106,6 +112,7 @@ pub(crate) fn add_volumes(cluster: &Cluster, config: &mut Value) -> Result<()> {
             "name": name, "hostPath": dir, "mountPath": dir, "readOnly": is_read_only, "pathType": "DirectoryOrCreate",
         }));
     }
+
     config["apiServer"]["extraVolumes"] = mounts.into();
     Ok(())
 }
@@ -140,6 +147,7 @@ pub fn api_server_files(cluster: &Cluster) -> Result<Vec<(String, String)>> {
     if let Some(audit) = &cluster.audit {
         files.push((AUDIT_POLICY.into(), yaml_writer::to_yaml(&audit_policy(audit))));
     }
+
     if let Some(pem) = cluster.oidc.as_ref().and_then(|oidc| oidc.ca.as_ref()) {
         let certificates = pki::x509::parse_certificates(pem.as_bytes())
             .map_err(|error| Error::Invalid(format!("cluster.oidc.ca: {error}")))?;
@@ -167,11 +175,13 @@ fn audit_policy(audit: &Audit) -> Value {
         }
         return policy;
     }
+
     let level = match audit.level.unwrap_or_default() {
         AuditLevel::Metadata => "Metadata",
         AuditLevel::Request => "Request",
         AuditLevel::RequestResponse => "RequestResponse",
     };
+
     policy["omitStages"] = json!(["RequestReceived"]);
     policy["omitManagedFields"] = json!(true);
     policy["rules"] = json!([

@@ -56,6 +56,7 @@ pub fn cluster_identity(node: &NodeRoot) -> Result<ClusterIdentity> {
         let certificates = pki::x509::parse_certificates(pem.as_bytes()).unwrap_or_default();
         Ok(certificates.iter().map(pki::x509::Certificate::public_key_pin).collect())
     };
+
     let controller_manager = pods.manifest(StaticPod::ControllerManager)?;
     Ok(ClusterIdentity {
         name: controller_manager.and_then(|manifest| manifest.flag("--cluster-name").map(str::to_owned)),
@@ -76,6 +77,7 @@ pub fn metadata(node: &NodeRoot) -> Result<Metadata> {
         ))
         .into());
     }
+
     Ok(Metadata {
         version: archive::backup::VERSION,
         cluster: cluster_identity(node)?,
@@ -97,6 +99,7 @@ pub fn read_files(node: &NodeRoot, metadata: &Metadata) -> Result<Vec<NodeFile>>
     let mut paths = BTreeSet::from([format!("{}/ca.crt", metadata.certificates_dir)]);
     paths.extend(metadata.encryption_config.clone());
     list_files(node, &metadata.certificates_dir, MAX_DIRECTORY_DEPTH, &mut paths)?;
+
     // These files may name each other.
     list_files(node, platform::ApiServer::FILES_DIR, 0, &mut paths)?;
     let flags = api_server.args().filter_map(|arg| arg.split('=').next());

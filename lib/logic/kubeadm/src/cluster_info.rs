@@ -61,9 +61,11 @@ pub fn verify(config_map: &str, token: &Token, pin: Option<&str>) -> Result<Clus
     if !has_valid_signature(kubeconfig, signature, token) {
         return Err(VerifyError::BadSignature(token.id().to_owned()));
     }
+
     let cluster_info = parse_kubeconfig(kubeconfig).map_err(|reason| malformed(&reason))?;
     // There are two CAs during a rotation, and kubeadm accepts the pin of either.
     let authorities = pki::x509::parse_certificates(&cluster_info.ca).unwrap_or_default();
+
     match pin.filter(|pinned| authorities.iter().all(|ca| ca.public_key_pin() != *pinned)) {
         Some(pinned) => {
             Err(VerifyError::CaMismatch { found: cluster_info.ca_pin, pinned: pinned.to_owned() })
@@ -99,15 +101,18 @@ fn has_valid_signature(text: &str, jws: &str, token: &Token) -> bool {
     else {
         return false;
     };
+
     let jose_header = BASE64URL_NOPAD.decode(header.as_bytes()).ok();
     let jose_header: Option<Value> =
         jose_header.and_then(|jose_header| serde_json::from_slice(&jose_header).ok());
+
     // Reject every other algorithm, including `none`.
     if !jose_header
         .is_some_and(|jose_header| jose_header["alg"] == "HS256" && jose_header["kid"] == token.id())
     {
         return false;
     }
+
     let Ok(signature) = BASE64URL_NOPAD.decode(signature.as_bytes()) else { return false };
     let signing_input = format!("{header}.{}", BASE64URL_NOPAD.encode(text.as_bytes()));
     let hmac_key = hmac::Key::new(hmac::HMAC_SHA256, token.secret().as_bytes());
@@ -171,6 +176,7 @@ mod tests {
         let signed_config_map = config_map(&kubeconfig_text, &sign(&kubeconfig_text, &token, &header));
         let info = verify(&signed_config_map, &token, None).unwrap();
         assert_eq!(info.server, "https://10.77.0.100:6443");
+
         assert!(verify(&signed_config_map, &token, Some(&info.ca_pin)).is_ok());
         let pin = format!("sha256:{}", "1".repeat(64));
         assert!(matches!(
@@ -181,10 +187,12 @@ mod tests {
             verify(&signed_config_map, &wrong_secret, None),
             Err(VerifyError::BadSignature("abcdef".into()))
         );
+
         assert_eq!(
             verify(&signed_config_map, &unknown_token, None),
             Err(VerifyError::Unsigned("zzzzzz".into()))
         );
+
         let tampered_config_map = config_map(
             &kubeconfig_text.replace("10.77.0.100", "10.77.0.66"),
             &sign(&kubeconfig_text, &token, &header),
@@ -193,6 +201,7 @@ mod tests {
             verify(&tampered_config_map, &token, None),
             Err(VerifyError::BadSignature("abcdef".into()))
         );
+
         for header in [json!({"alg": "none", "kid": "abcdef"}), json!({"alg": "HS256", "kid": "ffffff"})] {
             let jws = sign(&kubeconfig_text, &token, &header);
             assert_eq!(

@@ -50,6 +50,7 @@ impl Credentials {
     pub fn load(path: &Path) -> Result<Self> {
         let invalid_file = |reason: String| Error::Invalid(format!("{}: {reason}", path.display()));
         let file_json = files::read_versioned(path, FORMAT_VERSION)?;
+
         // serde's error message could quote a secret, so report only the position.
         let credentials_file: CredentialsFile = serde_json::from_slice(&file_json).map_err(|error| {
             invalid_file(format!("no credentials (line {} column {})", error.line(), error.column()))
@@ -62,6 +63,7 @@ impl Credentials {
                 })
                 .transpose()
         };
+
         validate_ca_pin(&credentials_file.ca_cert_hash)?;
         Ok(Self {
             endpoint: credentials_file.endpoint,
@@ -82,6 +84,7 @@ impl Credentials {
             Ok(remaining) => i64::try_from(remaining.as_secs()).unwrap_or(i64::MAX),
             Err(expired) => -i64::try_from(expired.duration().as_secs()).unwrap_or(i64::MAX),
         };
+
         cluster_records::Credentials {
             endpoint: self.endpoint.clone(),
             ca_cert_hash: self.ca_cert_hash.clone(),
@@ -115,6 +118,7 @@ impl Credentials {
             certificate_key: self.certificate_key.as_ref().map(|key| key.reveal().to_owned()),
             certificate_key_expires: self.certificate_key_expires.map(rfc3339),
         };
+
         let mut file_json = serde_json::to_vec_pretty(&credentials_file)
             .map_err(|error| Error::Invalid(error.to_string()))?;
         file_json.push(b'\n');
@@ -143,6 +147,7 @@ pub fn validate_ca_pin(pin: &str) -> Result<()> {
             "this is the hash of empty input: the command that read the CA's key failed (as `openssl rsa` does with an ECDSA key); use `kubeadm-join ca-hash ca.crt`",
         );
     }
+
     if hash.len() != 64 || !hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')) {
         return invalid(format!("{pin}: a CA hash has 64 lower-case hexadecimal digits"));
     }
@@ -192,6 +197,7 @@ pub fn parse_join_command(text: &str) -> Result<Credentials> {
         if args.next() != Some("join") {
             continue;
         }
+
         let mut endpoint = None;
         let mut token = None;
         let mut pin = None;
@@ -210,10 +216,12 @@ pub fn parse_join_command(text: &str) -> Result<Credentials> {
                 _ => {}
             }
         }
+
         let (Some(endpoint), Some(token), Some(pin)) = (endpoint, token, pin) else {
             return invalid("a join command without endpoint, --token or --discovery-token-ca-cert-hash");
         };
         validate_ca_pin(pin)?;
+
         let certificate_key = certificate_key.map(str::parse).transpose()?;
         let previous_key = credentials.take().and_then(|previous| previous.certificate_key);
         credentials = Some(Credentials {
@@ -225,6 +233,7 @@ pub fn parse_join_command(text: &str) -> Result<Credentials> {
             certificate_key_expires: None,
         });
     }
+
     credentials.ok_or_else(|| Error::Invalid("no `kubeadm join` command in it".into()))
 }
 

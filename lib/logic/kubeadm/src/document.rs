@@ -142,6 +142,7 @@ pub(crate) fn node_registration(
         .map(|ip| ip.to_string())
         .collect::<Vec<_>>()
         .join(",");
+
     let settings = platform.node_settings(host);
     let kubelet_flags = [vec![("node-ip", node_ip)], flag_list(&settings.kubelet_flags)].concat();
     let taints = if host.has_role(Role::ControlPlane) {
@@ -155,6 +156,7 @@ pub(crate) fn node_registration(
             Some(settings.taints.iter().map(Taint::to_json).collect())
         }
     };
+
     Ok(json_object([
         ("name", Some(json!(host.name))),
         ("criSocket", Some(json!(socket))),

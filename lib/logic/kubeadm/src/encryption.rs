@@ -109,6 +109,7 @@ impl Keyring {
         if document["kind"] != "EncryptionConfiguration" {
             return invalid("not an EncryptionConfiguration");
         }
+
         let entry = match document["resources"].as_array().map(Vec::as_slice) {
             Some([entry]) if entry["resources"] == json!(["secrets"]) => entry,
             _ => return invalid("it encrypts other resources than Secrets"),
@@ -117,6 +118,7 @@ impl Keyring {
         for provider in entry["providers"].as_array().into_iter().flatten() {
             providers.extend(parse_provider(provider)?);
         }
+
         if providers.is_empty() { invalid("it has no provider") } else { Ok(Self(providers)) }
     }
 
@@ -162,11 +164,13 @@ fn parse_provider(provider: &Value) -> Result<Vec<Provider>> {
     if provider["identity"].is_object() {
         return Ok(vec![Provider::Identity]);
     }
+
     let Some(cipher) = EncryptionProvider::ALL.into_iter().find(|cipher| provider[cipher.name()].is_object())
     else {
         return invalid("it has a provider without a local key, such as kms");
     };
     let keys = provider[cipher.name()]["keys"].as_array().into_iter().flatten();
+
     keys.map(|key| match (key["name"].as_str(), key["secret"].as_str()) {
         (Some(name), Some(secret)) => {
             Ok(Provider::Key { cipher, name: name.to_owned(), secret: secret.to_owned() })
@@ -198,6 +202,7 @@ pub fn next_step(keyrings: &[Keyring], settings: Option<Encryption>) -> Result<O
             providers.push(provider.clone());
         }
     }
+
     let is_on_all = |provider: &Provider| keyrings.iter().all(|keyring| keyring.0.contains(provider));
     if let Some(keyring) = keyrings.iter().find(|keyring| !is_on_all(&keyring.0[0])) {
         return invalid(format!(
@@ -205,6 +210,7 @@ pub fn next_step(keyrings: &[Keyring], settings: Option<Encryption>) -> Result<O
             keyring.0[0].label()
         ));
     }
+
     let label = target_label(settings);
     let target = match providers.iter().filter(|provider| provider.label() == label).collect::<Vec<_>>()[..] {
         [] => Provider::generate(settings)?,
@@ -212,6 +218,7 @@ pub fn next_step(keyrings: &[Keyring], settings: Option<Encryption>) -> Result<O
         _ => return invalid(format!("the control planes have different keys named {label}")),
     };
     providers.retain(|provider| *provider != target);
+
     Ok(if !is_on_all(&target) {
         providers.push(target);
         Some(Step::Add(Keyring(providers)))
@@ -253,6 +260,7 @@ impl NodeRoot {
                 is_managed: false,
             }));
         };
+
         let path = manifest.host_path(flag).unwrap_or_else(|| flag.to_owned());
         let text = self.read_text(&path)?;
         let is_managed =

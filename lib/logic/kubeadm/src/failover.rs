@@ -40,6 +40,7 @@ pub(crate) fn add_kubelet_settings(config: &mut Value) {
         config.insert("shutdownGracePeriod".into(), "30s".into());
         config.insert("shutdownGracePeriodCriticalPods".into(), "10s".into());
     }
+
     for (name, value) in [
         // The kubelet renews its lease after a quarter of this time.
         ("nodeLeaseDurationSeconds", json!(16)),

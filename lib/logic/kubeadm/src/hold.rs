@@ -53,5 +53,6 @@ fn render(hook: &str, timeout: Duration, rules: impl Iterator<Item = Rule>) -> S
             format!("add rule {table} held {selector} @held{index} drop"),
         ]);
     }
+
     commands.join("; ")
 }

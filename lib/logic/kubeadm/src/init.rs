@@ -100,6 +100,7 @@ pub fn render_init_config(platform: &Platform, host: &Host, options: &InitOption
             control_planes.join(", ")
         ));
     }
+
     if options.api_version == ApiVersion::V1Beta3
         && (options.key_algorithm.is_some()
             || options.certificate_validity_hours.is_some()
@@ -107,6 +108,7 @@ pub fn render_init_config(platform: &Platform, host: &Host, options: &InitOption
     {
         return invalid("v1beta3 supports neither key types nor certificate lifetimes");
     }
+
     options.api_version.check_supported(platform, host)?;
     let has_several_claims =
         platform.cluster.oidc.as_ref().is_some_and(|oidc| oidc.required_claims.len() > 1);
@@ -115,6 +117,7 @@ pub fn render_init_config(platform: &Platform, host: &Host, options: &InitOption
             "v1beta3 cannot repeat a flag, so cluster.oidc.required_claims can have only one claim",
         );
     }
+
     api_server::api_server_files(&platform.cluster)?;
     Ok(to_yaml_documents(&build_documents(platform, host, options)?))
 }
@@ -129,6 +132,7 @@ pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOp
     for extra in &options.extra_configs {
         extra.merge_into(&mut configs)?;
     }
+
     let cluster = &platform.cluster;
     for (flags, document, pointer) in [
         (flag_list(&platform.node_settings(host).kubelet_flags), 0, "/nodeRegistration/kubeletExtraArgs"),
@@ -141,6 +145,7 @@ pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOp
             api_server::merge_repeated_flags(&flags, merged_args)?;
         }
     }
+
     api_server::add_volumes(cluster, &mut configs[1])?;
     if cluster.failover == Failover::Fast {
         failover::add_flags(&mut configs[1], options.api_version);
@@ -161,15 +166,18 @@ fn init_configuration(platform: &Platform, host: &Host, options: &InitOptions) -
             "groups": ["system:bootstrappers:kubeadm:default-node-token"],
         }])
     });
+
     let certificate_key = options
         .certificate_key
         .as_ref()
         .map(|certificate_key| json!(redact(certificate_key.reveal().to_owned(), &"*".repeat(64))));
     let mut skip_phases = options.skip_phases.clone();
+
     // v1beta3 has no `proxy.disabled`.
     if !platform.cluster.kube_proxy && options.api_version == ApiVersion::V1Beta3 {
         skip_phases.push("addon/kube-proxy".into());
     }
+
     Ok(json_object([
         ("apiVersion", Some(json!(options.api_version.name()))),
         ("kind", Some(json!("InitConfiguration"))),
@@ -202,6 +210,7 @@ fn cluster_configuration(platform: &Platform, options: &InitOptions) -> Result<V
     };
     let component = |flags: &[(&str, String)]| extra_args(flags).map(|args| json!({"extraArgs": args}));
     let local_etcd = component(&flag_list(&cluster.etcd.flags)).map(|local| json!({"local": local}));
+
     Ok(json_object([
         ("apiVersion", Some(json!(options.api_version.name()))),
         ("kind", Some(json!("ClusterConfiguration"))),
@@ -267,11 +276,13 @@ pub fn control_plane_endpoint(platform: &Platform, options: &InitOptions) -> Res
             "{name} is not just a name or address; the port comes from the platform: {port}"
         ));
     }
+
     if let Some((host, port)) = platform.api_endpoint()
         && options.endpoint.is_none()
     {
         return Ok(authority(host, port));
     }
+
     let vip = platform.vip(document::primary_family(platform)).map(|vip| vip.to_string());
     let extra = options.extra_configs.iter().find_map(ExtraConfig::endpoint);
     if vip.is_none()
@@ -280,6 +291,7 @@ pub fn control_plane_endpoint(platform: &Platform, options: &InitOptions) -> Res
     {
         return Ok(endpoint.to_owned());
     }
+
     let sole_control_plane =
         platform.control_planes().next().filter(|_| platform.control_planes().count() == 1);
     let sole_address = sole_control_plane
@@ -309,6 +321,7 @@ fn api_server_sans(platform: &Platform, options: &InitOptions) -> Vec<String> {
         .chain(&options.extra_sans)
         .chain(&platform.cluster.api_server.extra_names)
         .cloned();
+
     let mut seen_names = BTreeSet::new();
     vips.chain(control_planes)
         .chain(api_names)
@@ -338,6 +351,7 @@ fn external_etcd(platform: &Platform, options: &InitOptions) -> Result<Option<Va
     if members.is_empty() {
         return Ok(None);
     }
+
     let endpoints = members
         .iter()
         .map(|host| Ok(format!("https://{}", SocketAddr::new(node_address(platform, host)?, 2379))));

@@ -42,6 +42,7 @@ impl NodeRoot {
                     package.version.rsplit_once('-').map_or(&*package.version, |parts| parts.0).to_owned()
                 }),
         };
+
         let mut components: Vec<_> = kubelet_version
             .map(|version| InstalledComponent { component: "kubelet", version })
             .into_iter()
@@ -58,6 +59,7 @@ impl NodeRoot {
                 });
             }
         }
+
         Ok(components)
     }
 

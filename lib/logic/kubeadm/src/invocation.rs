@@ -155,6 +155,7 @@ impl Invocation {
         let stop = StopSignal::on_signals().map_err(|source| process::Error { program, source })?;
         let mut command = Command::new(&self.program);
         command.args(&self.args).envs(variables.iter().cloned());
+
         let mut processes = ProcessSet::default();
         processes.start(
             (),
@@ -167,12 +168,14 @@ impl Invocation {
             },
             &stop,
         )?;
+
         let finished_process = processes.wait(&stop, None).pop();
         let Some(((), ProcessOutcome { exit: Some(process_exit), stdout, stderr, .. })) = finished_process
         else {
             processes.terminate_all(SHUTDOWN_GRACE_PERIOD);
             return Err(RunError::Failed(vec!["interrupted".into()]));
         };
+
         let stdout = stdout.into_bytes();
         let stderr = stderr.into_bytes();
         if process_exit.success() {
@@ -191,6 +194,7 @@ impl Invocation {
         let has_phases = matches!(self.args.first().map(String::as_str), Some("init" | "join"));
         let failed_before_phases =
             has_phases && output.contains(STACK_TRACE_HINT) && !output.contains(PHASE_ERROR_PREFIX);
+
         match exit {
             ProcessExit::TimedOut => RunError::TimedOut {
                 timeout: self.timeout,
@@ -239,6 +243,7 @@ fn error_lines(output: &str) -> Vec<String> {
     if !checks.is_empty() {
         return checks.into_iter().take(MAX_ERROR_LINES).map(|line| line.replacen("]:", ":", 1)).collect();
     }
+
     let start =
         lines.iter().rposition(|line| line.starts_with("error")).unwrap_or(lines.len().saturating_sub(1));
     let messages: Vec<_> =
@@ -253,6 +258,7 @@ mod tests {
     fn fake_kubeadm(script: &str) -> (tempfile::TempDir, Invocation) {
         let dir = tempfile::tempdir().unwrap();
         let program = dir.path().join("kubeadm");
+
         // Another process writes the script. A descriptor of this one would be inherited by the forks of other
         // tests, and a file that is open for writing cannot be executed (ETXTBSY).
         let write_script = r#"printf '#!/bin/sh\n%s\n' "$1" >"$0" && chmod +x "$0""#;
@@ -265,6 +271,7 @@ mod tests {
                 .unwrap()
                 .success()
         );
+
         let invocation = Invocation {
             program,
             args: vec!["init".into(), "--config".into(), "/dev/stdin".into()],
@@ -333,6 +340,7 @@ mod tests {
         };
         let config_error = fail_with("unknown flag: --skip-phase");
         assert_eq!((config_error.code(), config_error.kind()), ("document", FaultKind::Invalid));
+
         assert!(
             config_error.has_changed_nothing()
                 && config_error.to_string() == "error: unknown flag: --skip-phase"

@@ -34,14 +34,17 @@ pub fn render_join_config(platform: &Platform, host: &Host, options: &JoinOption
         let roles: Vec<_> = host.roles.iter().map(|role| role.name()).collect();
         return invalid(format!("{} is {}: it cannot join as {}", host.name, roles.join(", "), role.name()));
     }
+
     options.api_version.check_supported(platform, host)?;
     let credentials = options.credentials;
     credentials::validate_ca_pin(&credentials.ca_cert_hash)?;
+
     let token = match (&credentials.token, options.redact_secrets) {
         (Some(token), true) => format!("{}.****************", token.id()),
         (Some(token), false) => token.reveal(),
         (None, _) => return invalid("the credentials have no token"),
     };
+
     let control_plane = if options.control_plane {
         let certificate_key = match (&credentials.certificate_key, options.redact_secrets) {
             (Some(_), true) => "*".repeat(64),
@@ -57,6 +60,7 @@ pub fn render_join_config(platform: &Platform, host: &Host, options: &JoinOption
     } else {
         None
     };
+
     Ok(to_yaml_documents(&[json_object([
         ("apiVersion", Some(json!(options.api_version.name()))),
         ("kind", Some(json!("JoinConfiguration"))),
@@ -115,6 +119,7 @@ mod tests {
             !worker_config.contains("controlPlane") && worker_config.contains("value: \"10.77.0.31\""),
             "{worker_config}"
         );
+
         let control_plane = render("cp2", true, &example_credentials()).unwrap();
         assert!(
             control_plane.contains("advertiseAddress: \"10.77.0.22\"")

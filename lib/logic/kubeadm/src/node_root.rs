@@ -107,10 +107,12 @@ impl NodeRoot {
                 return Ok(Stage::Unfinished { operation, is_registered });
             }
         }
+
         // An interrupted restart leaves the manifest under another name, which is no reason to reset the node.
         let has_api_server = self.exists(&StaticPod::ApiServer.manifest_path())?
             || self.exists(&StaticPod::ApiServer.stopped_path())?;
         let has_admin_conf = self.exists(ADMIN_CONF)?;
+
         Ok(match (is_registered, has_api_server && has_admin_conf) {
             (true, true) => Stage::ControlPlane,
             (true, false) if !has_api_server && !has_admin_conf => Stage::Worker,
@@ -242,12 +244,14 @@ impl NodeRoot {
             entries.into_iter().flatten().map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
         let mut names =
             names.collect::<std::io::Result<Vec<_>>>().map_err(|source| io_error(&path, source))?;
+
         for (staged, content) in &self.overlay {
             if let Some((_, name)) = staged.rsplit_once('/').filter(|(parent, _)| *parent == directory) {
                 names.retain(|other| other != name);
                 names.extend(content.as_ref().map(|_| name.to_owned()));
             }
         }
+
         names.sort();
         Ok(names)
     }
@@ -311,11 +315,13 @@ mod tests {
             stage_with_files(&[KUBELET_KUBECONFIG, ADMIN_KUBECONFIG, API_MANIFEST]),
             Stage::ControlPlane
         );
+
         let stopped_manifest = "etc/kubernetes/manifests/.kube-apiserver.yaml.stopped";
         assert_eq!(
             stage_with_files(&[KUBELET_KUBECONFIG, ADMIN_KUBECONFIG, stopped_manifest]),
             Stage::ControlPlane
         );
+
         for paths in [
             &[ADMIN_KUBECONFIG][..],
             &[API_MANIFEST],
@@ -340,6 +346,7 @@ mod tests {
             node.stage().unwrap(),
             Stage::Unfinished { operation: Operation::Join, is_registered: false }
         );
+
         fs::write(node.path("/current.pem"), "").unwrap();
         assert_eq!(
             node.stage().unwrap(),
@@ -358,6 +365,7 @@ mod tests {
             node.stage_for(Operation::Join).unwrap(),
             Stage::Unfinished { operation: Operation::Init, is_registered: false }
         );
+
         fs::remove_file(node.path(ADMIN_KUBECONFIG)).unwrap();
         assert_eq!(node.stage_for(Operation::Join).unwrap(), Stage::Uninitialized);
         node.start_run(Operation::Join).unwrap();
@@ -383,6 +391,7 @@ mod tests {
         let unfinished_stage = Stage::Unfinished { operation: Operation::Init, is_registered: false };
         let preflight_error = RunError::Preflight(vec!["Port-6443: Port 6443 is in use".into()]);
         let phase_error = RunError::Failed(vec!["no API server".into()]);
+
         for (stage, failure, expected) in [
             (Stage::Uninitialized, &preflight_error, Stage::Uninitialized),
             (Stage::Uninitialized, &phase_error, unfinished_stage),

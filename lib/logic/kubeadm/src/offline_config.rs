@@ -41,6 +41,7 @@ impl OfflineConfig<'_> {
             "localAPIEndpoint": {"advertiseAddress": api.flag("--advertise-address").unwrap_or_default()},
             "nodeRegistration": {"name": self.node_name, "criSocket": "unix:///run/containerd/containerd.sock"},
         });
+
         let mut cluster = json!({
             "apiVersion": api_version,
             "kind": "ClusterConfiguration",
@@ -57,6 +58,7 @@ impl OfflineConfig<'_> {
                 cluster["encryptionAlgorithm"] = algorithm.into();
             }
         }
+
         // With the leading marker, kubeadm reads the text as YAML documents, not as one JSON value.
         Ok(format!("---\n{init}\n---\n{cluster}\n"))
     }

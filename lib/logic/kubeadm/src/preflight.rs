@@ -96,6 +96,7 @@ impl<'a> NodeChecker<'a> {
                 return;
             }
         };
+
         let interface_addresses = local_addresses();
         let local_list =
             interface_addresses.iter().map(|(_, ip)| ip.to_string()).collect::<Vec<_>>().join(", ");
@@ -103,6 +104,7 @@ impl<'a> NodeChecker<'a> {
             .iter()
             .find(|(_, ip)| *ip == expected_address)
             .map(|(interface, _)| interface);
+
         if let (Some(actual_interface), Some(expected_interface)) = (actual_interface, &host.interface)
             && actual_interface != expected_interface
         {
@@ -112,6 +114,7 @@ impl<'a> NodeChecker<'a> {
             finding.want = Some(expected_interface.clone());
             finding.fix = Some("correct hosts[].interface in the platform document".into());
         }
+
         let finding = if actual_interface.is_some() {
             self.add_finding("address", Status::Pass, "the platform's address is this machine's")
         } else {
@@ -122,6 +125,7 @@ impl<'a> NodeChecker<'a> {
             finding.reference = Some("kubernetes/kubeadm#2289".into());
             finding
         };
+
         finding.want = Some(expected_address.to_string());
         finding.current = Some(local_list);
         for vip in
@@ -178,6 +182,7 @@ impl<'a> NodeChecker<'a> {
                     Some("`repo-setup apply`, then install kubelet, kubeadm and kubectl".into());
                 continue;
             };
+
             let (status, message) = if installed_version == expected_version {
                 (Status::Pass, format!("{name} has the platform's version"))
             } else if major_minor(&installed_version) == major_minor(&expected_version) {
@@ -187,6 +192,7 @@ impl<'a> NodeChecker<'a> {
             };
             let finding = self.add_finding(check, status, message);
             finding.current = Some(installed_version);
+
             finding.want = Some(expected_version.clone());
             if status != Status::Pass {
                 finding.fix =
@@ -241,6 +247,7 @@ pub fn wait_for_endpoint(endpoint: &str, timeout: Duration) -> Result<(), String
     let deadline = Instant::now() + timeout;
     let addresses: Vec<_> = endpoint.to_socket_addrs().map_err(|error| error.to_string())?.collect();
     let mut last_error = "no address".to_owned();
+
     loop {
         for address in &addresses {
             let attempt_timeout =

@@ -66,6 +66,7 @@ impl fmt::Debug for Token {
 /// Generates a string of uniformly distributed characters from `[a-z0-9]`.
 fn random_alphanumeric(length: usize) -> Result<String> {
     const ALPHABET: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
+
     let mut random_text = String::with_capacity(length);
     while random_text.len() < length {
         let mut random_bytes = [0; 32];
@@ -77,6 +78,7 @@ fn random_alphanumeric(length: usize) -> Result<String> {
             .map(|byte| char::from(ALPHABET[usize::from(byte % 36)]));
         random_text.extend(unbiased_chars.take(length - random_text.len()));
     }
+
     Ok(random_text)
 }
 
@@ -130,9 +132,11 @@ pub fn token_secret_manifest(token: &Token, expires: Option<SystemTime>) -> Stri
         "usage-bootstrap-signing": "true",
         "auth-extra-groups": "system:bootstrappers:kubeadm:default-node-token",
     });
+
     if let Some(expires) = expires {
         secret_data["expiration"] = values::time::format_seconds(expires).into();
     }
+
     yaml_writer::to_yaml(&serde_json::json!({
         "apiVersion": "v1",
         "kind": "Secret",

@@ -195,6 +195,7 @@ impl<'a> StaticPods<'a> {
         for pod in &others {
             self.request_stop(*pod)?;
         }
+
         if let Some(address) = api_address {
             self.end_watches(address, deadline)?;
         }
@@ -205,6 +206,7 @@ impl<'a> StaticPods<'a> {
             self.request_stop(pod)?;
             self.wait_until_exited(pod, deadline)?;
         }
+
         // The kubelet delays a new pod by ten seconds if it has not yet cleaned up after the former one.
         let cleanup_deadline = deadline.min(Instant::now() + CLEANUP_TIMEOUT);
         while directories.iter().any(|directory| directory.exists()) && Instant::now() < cleanup_deadline {
@@ -233,6 +235,7 @@ impl<'a> StaticPods<'a> {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
             _ => Err(PodError::StillRunning(pod)),
         })?;
+
         match self.wait_until_exited(pod, deadline.min(Instant::now() + API_GRACE_PERIOD)) {
             Err(PodError::StillRunning(_)) => {
                 if let Some(pid) = self.process(pod).and_then(|process| i32::try_from(process.pid).ok()) {
@@ -305,6 +308,7 @@ impl<'a> StaticPods<'a> {
         if !manifest.has_command(&process.args) {
             return Err(not_ready("it runs with other flags than its manifest has"));
         }
+
         let Some(url) = manifest.probe_url() else { return Ok(()) };
         // Like the kubelet's probe, this request sends no credentials and does not verify the server.
         let options = http_client::Options { trust: http_client::Trust::Insecure, ..Default::default() };

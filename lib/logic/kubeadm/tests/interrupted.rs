@@ -20,6 +20,7 @@ fn terminate_during_a_run() {
     let program = dir.path().join("kubeadm");
     fs::write(&program, "#!/bin/sh\necho $$ >\"$1\"\nexec sleep 600\n").unwrap();
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
+
     let pid_file = dir.path().join("begun");
     let invocation = Invocation {
         program,
@@ -28,6 +29,7 @@ fn terminate_during_a_run() {
         secrets: Vec::new(),
         timeout: Duration::from_mins(1),
     };
+
     let signaller = thread::spawn(move || {
         let pid = loop {
             match fs::read_to_string(&pid_file) {
@@ -38,6 +40,7 @@ fn terminate_during_a_run() {
         kill(Pid::this(), Signal::SIGTERM).unwrap();
         Pid::from_raw(pid)
     });
+
     let failure = invocation.run().unwrap_err();
     assert!(failure.to_string().starts_with("interrupted"), "{failure}");
     assert!(kill(signaller.join().unwrap(), None).is_err(), "kubeadm is still running");

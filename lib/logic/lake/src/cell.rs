@@ -54,6 +54,7 @@ impl<'a> Cell<'a> {
         if matches!(value, Value::Missing | Value::Null) {
             return Ok(Self::Null);
         }
+
         match (column_type, value) {
             (ColumnType::Bool, Value::Bool(flag)) => Ok(Self::Bool(flag)),
             (ColumnType::Bool, Value::Number(text)) => {

@@ -140,6 +140,7 @@ impl<T: ChunkValue> Dictionary<T> {
                 indices.push(index);
             }
         }
+
         let min = *index_by_value.keys().min()?;
         let max = *index_by_value.keys().max()?;
         Some(Self { page, entry_count: index_by_value.len(), indices, min, max })
@@ -157,6 +158,7 @@ impl<T: ChunkValue> Dictionary<T> {
                 indices = &indices[count..];
             })?;
         }
+
         writer.finish(
             levels.len(),
             T::statistics(self.min, self.max, (levels.len() - self.indices.len()) as u64),
@@ -186,6 +188,7 @@ pub(crate) fn encode_plain<T: ChunkValue>(
             }
         })?;
     }
+
     writer.finish(levels.len(), T::statistics(min, max, null_count as u64)).map(Some)
 }
 
@@ -214,6 +217,7 @@ impl ChunkWriter {
             writer.append(CompressedPage::new(page, content.len()))?;
             writer.data_offset = writer.chunk.bytes_written();
         }
+
         Ok(writer)
     }
 
@@ -230,6 +234,7 @@ impl ChunkWriter {
             self.page.extend_from_slice(&to_u32(run.len()).to_le_bytes());
             self.page.append(&mut run);
         }
+
         write_values(levels.iter().filter(|level| **level > 0).count(), &mut self.page);
         let page = Page::DataPage {
             buf: self.compressor.compress(&self.page)?.into(),
@@ -255,6 +260,7 @@ impl ChunkWriter {
         if has_dictionary {
             encodings.push(Encoding::RLE_DICTIONARY);
         }
+
         let metadata = ColumnChunkMetaData::builder(self.column)
             .set_compression(Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL)?))
             .set_encodings(encodings)
@@ -265,6 +271,7 @@ impl ChunkWriter {
             .set_data_page_offset(self.data_offset.try_into()?)
             .set_statistics(statistics)
             .build()?;
+
         let description = ColumnCloseResult {
             bytes_written: chunk.len() as u64,
             rows_written: row_count as u64,
@@ -284,6 +291,7 @@ fn write_run<V: Copy + Eq>(values: &[V], bit_width: u32, number: impl Fn(V) -> u
         write_varint(values.len() << 1, out);
         return out.extend_from_slice(&number(*first).to_le_bytes()[..bit_width.div_ceil(8) as usize]);
     }
+
     let group_count = values.len().div_ceil(8);
     write_varint(group_count << 1 | 1, out);
     let end = out.len() + group_count * bit_width as usize;
@@ -298,6 +306,7 @@ fn write_run<V: Copy + Eq>(values: &[V], bit_width: u32, number: impl Fn(V) -> u
             bit_count = bit_count - 32;
         }
     }
+
     out.extend_from_slice(&bits.to_le_bytes());
     out.resize(end, 0);
 }
@@ -334,16 +343,19 @@ mod tests {
         let actual: Vec<_> =
             reader.get_row_iter(None).unwrap().map(|row| row.unwrap().into_columns()).collect();
         assert_eq!(actual.len(), numbers.len());
+
         for (row, number) in actual.iter().zip(numbers) {
             assert_eq!(row[0].1, number.map_or(Field::Null, Field::Long));
             assert_eq!(row[1].1, text(number).map_or(Field::Null, Field::Str));
         }
+
         let chunks = reader.metadata().row_group(0).columns();
         let (Some(Statistics::Int64(integers)), Some(Statistics::ByteArray(texts))) =
             (chunks[0].statistics(), chunks[1].statistics())
         else {
             panic!("no statistics")
         };
+
         assert_eq!(integers.min_opt(), numbers.iter().flatten().min());
         assert_eq!(integers.max_opt(), numbers.iter().flatten().max());
         let bound = |bound: Option<&ByteArray>| bound.map(|bytes| bytes.as_utf8().unwrap().to_owned());

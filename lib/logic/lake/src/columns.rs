@@ -116,6 +116,7 @@ impl RowGroupBuffer {
             column.repetition_levels.iter_mut().for_each(Vec::clear);
             column.values.clear();
         }
+
         group.close()?;
         self.rows = 0;
         self.bytes = 0;
@@ -130,6 +131,7 @@ impl ColumnBuffer {
         if self.repetition_levels.is_some() {
             return Ok(None);
         }
+
         let (plain_chunk, value_count) = match &mut self.values {
             ColumnValues::Int64(values) => {
                 if !self.has_many_values

@@ -189,6 +189,7 @@ impl Lake {
                 files: commit.files,
             });
         }
+
         Ok(additions)
     }
 
@@ -212,6 +213,7 @@ impl Lake {
             offsets.identity.max_time_ms = None;
             additions.push(Addition { input, from: intent.from, offsets, schema: intent.schema, files });
         }
+
         Ok(additions)
     }
 

@@ -22,33 +22,39 @@ impl Topic {
             .data_columns()
             .map(|column| format!("  {} {}", quote_identifier(&column.name), column.data_type.hive_name()));
         let columns = columns.collect::<Vec<_>>().join(",\n");
+
         let mut ddl = String::new();
         // Each partition keeps the types with which it was added, and Athena refuses one whose types differ
         // from the table's. Dropping an external table drops its partitions and leaves its files.
         if self.schema_change == SchemaChange::NewTypes {
             let _ = writeln!(ddl, "DROP TABLE IF EXISTS {name};");
         }
+
         let _ = writeln!(ddl, "CREATE EXTERNAL TABLE IF NOT EXISTS {name} (\n{columns}\n)");
         let partition_columns: Vec<_> =
             self.partition_columns().iter().map(|partition| quote_identifier(&partition.name)).collect();
         if !partition_columns.is_empty() {
             let _ = writeln!(ddl, "PARTITIONED BY ({} string)", partition_columns.join(" string, "));
         }
+
         let _ = writeln!(
             ddl,
             "STORED AS PARQUET\nLOCATION {}\nTBLPROPERTIES ('parquet.compression'='ZSTD');",
             quote_literal(&location)
         );
+
         // Unlike `ADD COLUMNS`, this statement can be repeated.
         if self.schema_change == SchemaChange::NewColumns {
             let _ = writeln!(ddl, "ALTER TABLE {name} REPLACE COLUMNS (\n{columns}\n);");
         }
+
         // Hive reserves the name of the null partition: `ALTER TABLE` cannot add it, but `MSCK REPAIR`
         // discovers it.
         let has_null_value = |directory: &&&str| self.partition_values_in(directory).contains(&None);
         if !partition_columns.is_empty() && directories.iter().any(|directory| has_null_value(&directory)) {
             let _ = writeln!(ddl, "MSCK REPAIR TABLE {name};");
         }
+
         for directory in
             directories.iter().filter(|directory| !partition_columns.is_empty() && !has_null_value(directory))
         {
@@ -66,6 +72,7 @@ impl Topic {
                 quote_literal(&format!("{url}/{directory}/"))
             );
         }
+
         ddl
     }
 }
@@ -110,6 +117,7 @@ mod tests {
             has_outdated_files: false,
             latest_files: Vec::new(),
         };
+
         assert_eq!(
             topic.athena_ddl("s3://b/it's", "my`db"),
             "CREATE EXTERNAL TABLE IF NOT EXISTS `my``db`.`P_x` (\n  `a``b` bigint,\n  `it's` string,\n  `x` decimal(10,2)\n)\n\

@@ -40,6 +40,7 @@ fn parse_short(text: &[u8], precision: u8, scale: u8) -> Option<i128> {
         }
         powers
     };
+
     let (is_negative, digits) = match text.split_first() {
         Some((b'-', rest)) => (true, rest),
         _ => (false, text),
@@ -47,6 +48,7 @@ fn parse_short(text: &[u8], precision: u8, scale: u8) -> Option<i128> {
     if digits.len() > 17 {
         return None;
     }
+
     let mut unscaled = 0_i64;
     let mut point = digits.len();
     for (index, byte) in digits.iter().enumerate() {
@@ -56,6 +58,7 @@ fn parse_short(text: &[u8], precision: u8, scale: u8) -> Option<i128> {
             _ => return None,
         }
     }
+
     let padding = usize::from(scale).checked_sub(digits.len() - point)?;
     let unscaled = i128::from(unscaled) * i128::from(*POWERS_OF_TEN.get(padding)?);
     if digits.len() + padding > usize::from(precision) && unscaled >= 10_i128.pow(u32::from(precision)) {
@@ -98,6 +101,7 @@ mod tests {
         ] {
             assert_eq!(parse_unscaled(text, 10, 2), unscaled_value, "{text}");
         }
+
         let max_digits_number = "12345678901234567890123456789012345678";
         assert_eq!(parse_unscaled(max_digits_number, 38, 0), max_digits_number.parse().ok());
         assert_eq!(parse_unscaled(&format!("{max_digits_number}9"), 38, 0), None);

@@ -79,6 +79,7 @@ impl Tolerance {
             let Some(column_type) = column_type.filter(|column_type| !fits(value, *column_type)) else {
                 return fields.push(field);
             };
+
             let is_key = key.contains(&field.name);
             let converted =
                 if self.may_convert { convert(value, column_type, source.get(&field.name)) } else { None };
@@ -87,9 +88,11 @@ impl Tolerance {
                 field.json = json.clone();
                 has_changed = true;
             }
+
             if converted.is_some() && (!column_type.is_number() || fits(value, column_type)) {
                 return fields.push(field);
             }
+
             field.is_widenable = schema.widening(&object([&field]), &[], source).is_some();
             field.substitute = substitute(value, column_type, is_key).or_else(|| {
                 // Two keys could become one.
@@ -98,9 +101,11 @@ impl Tolerance {
             is_invalid |= !field.is_widenable && field.substitute.is_none();
             fields.push(field);
         });
+
         if scanned.is_err() {
             return Ok(None);
         }
+
         let mut approximations = Vec::new();
         for field in &mut fields {
             let Some(Substitute { json, description }) = field.substitute.take() else { continue };
@@ -112,6 +117,7 @@ impl Tolerance {
                 approximations.push((field.name.clone(), description));
             }
         }
+
         if !has_changed {
             return Ok(None);
         }
@@ -143,6 +149,7 @@ impl Tolerance {
             }
             _ => None,
         };
+
         rounded.or_else(|| {
             declared.filter(|declared| !fits(value, *declared)).map(|_| {
                 Substitute::new("null", "values of another type than the source declares are stored as null")
@@ -171,6 +178,7 @@ fn object<'a>(fields: impl IntoIterator<Item = &'a Field>) -> Vec<u8> {
         row.push(b':');
         row.extend_from_slice(field.json.as_bytes());
     }
+
     row.push(b'}');
     row
 }
@@ -212,6 +220,7 @@ fn convert(value: Value, column_type: ColumnType, declared: Option<ColumnType>) 
 pub(crate) fn substitute(value: Value, column_type: ColumnType, is_key: bool) -> Option<Substitute> {
     const OUT_OF_RANGE: &str =
         "times that are infinite or out of range are stored as 0001-01-01 or 9999-12-31";
+
     let (first, last) = match (column_type, value) {
         (ColumnType::Date, _) => ("\"0001-01-01\"", "\"9999-12-31\""),
         (ColumnType::Timestamp, _) => ("\"0001-01-01T00:00:00Z\"", "\"9999-12-31T23:59:59.999999Z\""),
@@ -230,14 +239,17 @@ pub(crate) fn substitute(value: Value, column_type: ColumnType, is_key: bool) ->
         }
         _ => return None,
     };
+
     if !matches!(value, Value::Text(_)) {
         return None;
     }
+
     let text = value.text()?;
     let has_zero_part = |date: &str| {
         let parts: Vec<_> = date.split('-').map(|part| (part.len(), part.parse::<u16>().ok())).collect();
         matches!(parts[..], [(4, Some(_)), (2, Some(month)), (2, Some(day))] if month == 0 || day == 0)
     };
+
     match time::parse_micros_of_any_year(&text) {
         Some(micros) if i64::try_from(micros).is_err() => {
             Some(Substitute::new(if micros < 0 { first } else { last }, OUT_OF_RANGE))
@@ -320,6 +332,7 @@ mod tests {
         ] {
             assert_eq!(fit(&tolerance, json, column_type, &[]), expected, "{json}");
         }
+
         assert_eq!(fit(&Tolerance::default(), "1.50", "string", &[]), "invalid");
     }
 

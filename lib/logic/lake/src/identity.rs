@@ -136,6 +136,7 @@ mod tests {
         for message in held {
             identity.observe(RowIdentity::Message(message), message.offset == 0);
         }
+
         assert!(!held.iter().any(|message| identity.contradicts(message)));
         for other in [message(0, 10, "x"), message(2, 20, "x"), message(2, 21, "c"), message(1, 31, "b")] {
             assert!(identity.contradicts(&other), "{other:?}");

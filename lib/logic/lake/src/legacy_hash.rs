@@ -40,6 +40,7 @@ fn reencode(content: impl ChunkReader + 'static, out: impl Write + Send) -> Parq
         .set_statistics_enabled(EnabledStatistics::Chunk)
         .set_created_by("bareplane".to_owned());
     let mut writer = SerializedFileWriter::new(out, schema, Arc::new(properties.build()))?;
+
     for group_index in 0..reader.num_row_groups() {
         let source = reader.get_row_group(group_index)?;
         let mut group = writer.next_row_group()?;
@@ -56,8 +57,10 @@ fn reencode(content: impl ChunkReader + 'static, out: impl Write + Send) -> Parq
                 ColumnReader::FixedLenByteArrayColumnReader(column) => copy_column(column, target),
             }?;
         }
+
         group.close()?;
     }
+
     writer.close().map(drop)
 }
 
@@ -105,6 +108,7 @@ mod tests {
                 file_count += 1;
             }
         }
+
         assert_eq!(file_count, 4, "the sample has four committed files");
     }
 }

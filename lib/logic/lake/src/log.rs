@@ -173,6 +173,7 @@ impl Intent {
         if intent.to <= intent.from {
             return Err(format!("its offsets end at {}, where they begin", intent.to));
         }
+
         // The listed files are read, so they must be data files inside this lake.
         let is_unsafe = |file: &&String| {
             file.starts_with('_') || file.split('/').any(|component| matches!(component, "" | "." | ".."))
@@ -237,6 +238,7 @@ impl Lake {
             }
             commit
         };
+
         let entries =
             self.log_entries().filter(|entry| !entry.as_ref().is_ok_and(|commit| commit.rewrite.is_some()));
         error.into_iter().chain(entries.map(move |entry| entry.map(&with_current_names)))
@@ -372,6 +374,7 @@ impl Commit {
         if commit.to < commit.from {
             return Err(format!("its offsets end at {}, before they begin at {}", commit.to, commit.from));
         }
+
         if commit.rewrite.is_some() && (commit.version < REWRITE_VERSION || !commit.files.is_empty()) {
             return Err("it is neither a commit of rows nor a rewrite".to_owned());
         }

@@ -44,6 +44,7 @@ impl Table {
         if !is_parsed {
             self.parse_any_order(line, cells)?;
         }
+
         // The first value of an empty column decides its type, so the schema must change first.
         let filled_column = self.schema.empty_indices().iter().find(|index| cells[**index] != Cell::Null);
         if let Some(index) = filled_column {
@@ -56,6 +57,7 @@ impl Table {
     fn parse_any_order<'a>(&self, line: &'a [u8], cells: &mut [Cell<'a>]) -> Result<(), InvalidRow> {
         let columns = self.schema.columns();
         let mut values = vec![Value::Missing; columns.len()];
+
         // Most fields follow the previous one's column.
         let mut next_column = 0;
         let mut unknown_field = None;
@@ -72,6 +74,7 @@ impl Table {
                 None => unknown_field = Some(name.into_owned()),
             }
         })?;
+
         if let Some(name) = unknown_field {
             return Err(InvalidRow::for_field(&name, "no such column"));
         }

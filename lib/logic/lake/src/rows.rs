@@ -79,6 +79,7 @@ impl RowReader {
         let Some(row) = row else { return Ok(false) };
         line.clear();
         line.push(b'{');
+
         for (name, field) in row.get_column_iter() {
             let column_type = self.schema.position(name).map(|index| self.schema.columns()[index].data_type);
             if line.len() > 1 {
@@ -89,6 +90,7 @@ impl RowReader {
             write_json_value(column_type, field, line)
                 .ok_or_else(|| corrupt(format!("column {name} has another type than the lake's log says")))?;
         }
+
         line.push(b'}');
         Ok(true)
     }
@@ -190,6 +192,7 @@ fn write_json_value(column_type: Option<ColumnType>, field: &Field, line: &mut V
         line.extend_from_slice(number_text(field)?.as_bytes());
         return Some(());
     }
+
     match (to_cell(field, column_type)?, column_type) {
         (Cell::Null, _) => line.extend_from_slice(b"null"),
         (Cell::Bool(flag), _) => line.extend_from_slice(if flag { b"true" } else { b"false" }),
@@ -201,6 +204,7 @@ fn write_json_value(column_type: Option<ColumnType>, field: &Field, line: &mut V
         (Cell::Text(text), ColumnType::Json) => line.extend_from_slice(text.as_bytes()),
         (Cell::Text(text), _) => write_json_string(&text, line),
     }
+
     Some(())
 }
 
@@ -232,12 +236,14 @@ mod tests {
     fn reads_a_file_larger_than_the_buffer_limit() {
         let directory = tempfile::tempdir().unwrap();
         let (lake, mut file) = lake(directory.path());
+
         // Make the file sparse, with a hole before the footer. The footer's offsets stay valid.
         let path = directory.path().join(&file.file);
         let content = std::fs::read(&path).unwrap();
         let length = u32::from_le_bytes(content[content.len() - 8..][..4].try_into().unwrap());
         let footer = &content[content.len() - 8 - usize::try_from(length).unwrap()..];
         file.bytes = 300 << 20;
+
         let sparse_file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
         sparse_file.write_all_at(footer, file.bytes - footer.len() as u64).unwrap();
         let mut line = Vec::new();
@@ -262,6 +268,7 @@ mod tests {
             "t":"timestamp","d":"date","j":"json"}"#,
         )
         .unwrap();
+
         let row = r#"{"i":-7,"x":-1.50,"w":-1234567890123456789.5000000000,"f":1e-7,"b":true,"s":"é\n","t":"1970-01-01T00:00:00.000001Z","d":"1970-01-02","j":[1,{}]}"#;
         let null_row =
             r#"{"i":null,"x":null,"w":null,"f":null,"b":null,"s":null,"t":null,"d":null,"j":null}"#;
@@ -274,6 +281,7 @@ mod tests {
             assert!(rows.read_row(&mut line).unwrap());
             assert_eq!(std::str::from_utf8(&line).unwrap(), expected);
         }
+
         assert!(!rows.read_row(&mut line).unwrap());
     }
 }

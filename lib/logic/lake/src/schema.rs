@@ -90,12 +90,14 @@ impl ColumnType {
         if self == other {
             return Some(self);
         }
+
         let is_text = |column_type: Self| matches!(column_type, Self::Text);
         let has_canonical_text =
             |column_type: Self| matches!(column_type, Self::Int | Self::Decimal { .. } | Self::Date);
         if is_text(self) && has_canonical_text(other) || is_text(other) && has_canonical_text(self) {
             return Some(Self::Text);
         }
+
         let (integer_digits, scale) = self.digits()?;
         let (other_integer_digits, other_scale) = other.digits()?;
         Self::decimal_for_digits(integer_digits.max(other_integer_digits), scale.max(other_scale))
@@ -119,6 +121,7 @@ impl FromStr for ColumnType {
         if let Some((_, column_type)) = TYPE_NAMES.iter().find(|(name, _)| *name == text) {
             return Ok(*column_type);
         }
+
         let decimal_arguments = text.strip_circumfix("decimal(", ')');
         let digits = decimal_arguments
             .and_then(|decimal_arguments| decimal_arguments.split_once(','))
@@ -175,6 +178,7 @@ impl Schema {
         if columns.is_empty() || columns.len() > MAX_COLUMNS {
             return Err(format!("{} columns; a table has 1 to {MAX_COLUMNS}", columns.len()));
         }
+
         for (index, column) in columns.iter().enumerate() {
             if column.name.is_empty() || column.name.chars().any(char::is_control) {
                 return Err(format!("`{}` is not a column name", column.name.escape_debug()));
@@ -185,6 +189,7 @@ impl Schema {
                 return Err(format!("the columns `{}` and `{}` get the same name", other.name, column.name));
             }
         }
+
         Ok(Self { columns, empty_indices: Vec::new() })
     }
 
@@ -259,6 +264,7 @@ impl Schema {
                 }
             }
         }
+
         Some(Self::new(columns).ok()?.with_empty_columns(&empty_columns))
     }
 
@@ -356,6 +362,7 @@ impl SchemaSampler {
             if self.columns.len() > MAX_COLUMNS {
                 return;
             }
+
             let name = name.decode();
             let index = match self.columns.get(expected_index) {
                 Some((column_name, _)) if *column_name == name => Some(expected_index),
@@ -436,6 +443,7 @@ impl FieldStats {
             }
             self.has_misfit = true;
         }
+
         self.kinds |= match value {
             Value::Missing | Value::Null => 0,
             Value::Bool(_) => KIND_BOOL,
@@ -460,14 +468,17 @@ impl FieldStats {
         if text.contains(['e', 'E']) {
             return KIND_DOUBLE;
         }
+
         self.exceeds_double |= !number::fits_float(text, false);
         let (integer_digits, mut scale) = decimal::count_digits(text);
+
         // Keep two written decimal places, as in the amounts 12.50 and 12.00. In contrast, 7.0 is just
         // another way to write 7.
         let written_places = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
         if written_places == 2 {
             scale = written_places;
         }
+
         (self.integer_digits, self.scale) = (self.integer_digits.max(integer_digits), self.scale.max(scale));
         if scale > 0 {
             KIND_DECIMAL
@@ -538,6 +549,7 @@ mod tests {
         assert_eq!(infer(&[r#"{"a":123456789012345678901}"#]), r#"{"a":"decimal(38,0)"}"#);
         assert_eq!(infer(&[r#"{"a":1234567890123456789012345678901234567890}"#]), r#"{"a":"json"}"#);
         assert_eq!(infer(&[r#"{"a":1234.56789}"#]), r#"{"a":"decimal(38,12)"}"#);
+
         assert_eq!(infer(&[r#"{"a":1e5}"#, r#"{"a":0.1}"#]), r#"{"a":"double"}"#);
         assert_eq!(infer(&[r#"{"a":0.30000000000000004}"#]), r#"{"a":"double"}"#);
         assert_eq!(infer(&[r#"{"a":null}"#, r#"{"b":{}}"#]), r#"{"a":"json","b":"json"}"#);
@@ -554,6 +566,7 @@ mod tests {
             widened_schema(r#"{"n":7.25,"x":1.255,"shop":"north","none":null}"#, &[]).as_deref(),
             Some(r#"{"n":"decimal(22,2)","x":"decimal(20,3)","s":"string","shop":"string"}"#)
         );
+
         assert_eq!(widened_schema(r#"{"x":1.255}"#, &["x"]), None, "a partition column is fixed");
         for row in [r#"{"n":"x"}"#, r#"{"s":1}"#, r#"{"n":7}"#, r#"{"x":1e-40}"#, "{"] {
             assert_eq!(widened_schema(row, &[]), None, "{row}");
@@ -598,6 +611,7 @@ mod tests {
         let schema_json = r#"{"b":"decimal(38,10)","a":"timestamp"}"#;
         let schema: Schema = serde_json::from_str(schema_json).unwrap();
         assert_eq!(serde_json::to_string(&schema).unwrap(), schema_json);
+
         for invalid_schema in [
             "{}",
             r#"{"a":1}"#,

@@ -62,9 +62,11 @@ impl Snapshot {
                 }
                 snapshot.add(&commit.topic, &merge.file, merge.committed_at_ms, &merge.replaces);
             }
+
             for name in commit.rewrite.iter().flat_map(|rewrite| &rewrite.expired) {
                 snapshot.set_state(name, FileState::Expired);
             }
+
             // Entries of earlier releases have no time, but they are not newer than the next one that has.
             if commit.time_ms.is_some() {
                 for file in &mut snapshot.files[first_untimed..] {
@@ -73,6 +75,7 @@ impl Snapshot {
                 first_untimed = snapshot.files.len();
             }
         }
+
         snapshot
     }
 
@@ -143,6 +146,7 @@ impl Lake {
             }
             Ok(entries)
         };
+
         let mut commits: Vec<Commit> = thread::scope(|scope| {
             let threads: Vec<_> =
                 (1..self.store.read_concurrency().min(numbers.len())).map(|_| scope.spawn(worker)).collect();
@@ -153,6 +157,7 @@ impl Lake {
         .into_iter()
         .flatten()
         .collect();
+
         commits.sort_unstable_by_key(|commit| commit.number);
         if commits.len() < numbers.len() {
             let reason = format!("only {} of {} entries could be read", commits.len(), numbers.len());
@@ -179,6 +184,7 @@ impl Lake {
             Err(error) if error.is_missing_file() => {}
             result => return result,
         }
+
         match self.file_state(name) {
             Ok(Some(FileState::Replaced { .. } | FileState::Expired)) => Err(Error::Expired(name.to_owned())),
             _ => Err(error),

@@ -67,6 +67,7 @@ impl SourceTypes {
     /// `day` or `hour` level counts as a timestamp, even if its source says text or its times have no `T`.
     pub fn adapt_to(&mut self, partitioning: &[Partition]) {
         use ColumnType::{Date, Double, Json, Timestamp};
+
         self.types.retain(|name, column_type| {
             partitioning.iter().all(|level| match &level.source {
                 PartitionSource::Hour(field) if field == name => *column_type == Timestamp,
@@ -77,6 +78,7 @@ impl SourceTypes {
                 _ => true,
             })
         });
+
         for level in partitioning {
             if let PartitionSource::Day(field) | PartitionSource::Hour(field) = &level.source {
                 self.types.entry(field.clone()).or_insert(Timestamp);

@@ -45,12 +45,14 @@ impl Table {
             .set_statistics_enabled(EnabledStatistics::Chunk)
             .set_offset_index_disabled(true)
             .set_created_by("bareplane".to_owned());
+
         for field in parquet_schema.get_fields() {
             // The `parquet` crate gets these only if they have no values.
             if matches!(field.get_physical_type(), Physical::INT64 | Physical::BYTE_ARRAY) {
                 properties = properties.set_column_dictionary_enabled(field.name().into(), false);
             }
         }
+
         Ok(Self {
             key_order: KeyOrder::new(schema.columns().iter().map(|column| &*column.name)),
             schema,
@@ -79,6 +81,7 @@ impl Table {
                 buffer.push(&cells);
             }
         }
+
         let count = buffer.rows;
         buffer.write(&mut writer)?;
         Ok((writer.into_inner()?, count))
@@ -98,6 +101,7 @@ fn parquet_field(name: &str, column_type: ColumnType) -> Result<Arc<Node>> {
         ColumnType::Timestamp => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
         ColumnType::Date => (Physical::INT32, Some(LogicalType::Date)),
     };
+
     let mut builder = Node::primitive_type_builder(name, physical_type)
         .with_repetition(Repetition::OPTIONAL)
         .with_logical_type(logical_type);
@@ -117,6 +121,7 @@ mod tests {
     #[test]
     fn the_parquet_reader_reads_back_the_encoded_rows() {
         use parquet::file::reader::{FileReader, SerializedFileReader};
+
         let columns = r#"{"i":"int","x":"decimal(10,2)","w":"decimal(38,10)","f":"double","b":"bool","s":"string",
             "t":"timestamp","d":"date","j":"json"}"#;
         let table = Table::from_schema(serde_json::from_str(columns).unwrap()).unwrap();
@@ -126,12 +131,14 @@ mod tests {
             "broken",
             r#"{"i":9223372036854775807,"s":""}"#,
         ];
+
         let (file, count) = table.encode(rows.map(str::as_bytes)).unwrap();
         assert_eq!(count, 3);
         let reader = SerializedFileReader::new(bytes::Bytes::from(file)).unwrap();
         let decoded_rows: Vec<_> =
             reader.get_row_iter(None).unwrap().map(|row| row.unwrap().to_string()).collect();
         assert_eq!(decoded_rows.len(), 3);
+
         for expected in [
             "i: -7",
             "x: -1.50",
@@ -142,6 +149,7 @@ mod tests {
         ] {
             assert!(decoded_rows[0].contains(expected), "{expected} in {}", decoded_rows[0]);
         }
+
         assert!(decoded_rows[1].contains("i: null, x: null"), "{}", decoded_rows[1]);
         assert!(
             decoded_rows[2].contains("i: 9223372036854775807") && decoded_rows[2].contains("s: \"\""),

@@ -122,6 +122,7 @@ impl Lake {
                     |commit: &&Commit| commit.partition == *partition && !commit.files.is_empty();
                 topic_commits().rev().find(with_files).into_iter().flat_map(|commit| &commit.files)
             });
+
             let earlier_schemas = topic_commits().filter_map(|commit| commit.schemas.get(name));
             topics.push(Topic {
                 name: name.clone(),
@@ -139,6 +140,7 @@ impl Lake {
                 files: snapshot.live_files(name).map(|live| live.file.clone()).collect(),
             });
         }
+
         Ok(topics)
     }
 
@@ -150,6 +152,7 @@ impl Lake {
     pub fn latest_timestamp_us(&self, topic: &Topic) -> Result<Option<i64>> {
         let column = topic.schema.columns().iter().find(|column| column.data_type == ColumnType::Timestamp);
         let Some(column) = column else { return Ok(None) };
+
         // An older file may lack the column.
         let is_timestamp_column =
             |chunk: &&ColumnChunkMetaData| chunk.column_path().parts() == [&*column.name];
@@ -165,6 +168,7 @@ impl Lake {
             });
             latest_us = latest_us.max(maxima.max());
         }
+
         Ok(latest_us)
     }
 
@@ -203,6 +207,7 @@ mod tests {
             files: Vec::new(),
             latest_files: Vec::new(),
         };
+
         let partition_values = topic
             .partition_values(&file("topic=P/c=a%2Fb%3Dc%25é/dt=__HIVE_DEFAULT_PARTITION__/P-0-0-4.parquet"));
         assert_eq!(partition_values, [Some("a/b=c%é".to_owned()), None]);

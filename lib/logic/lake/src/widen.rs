@@ -87,11 +87,13 @@ impl NumberRange {
         if current == ColumnType::Double {
             return double;
         }
+
         let scale = self.scale.max(current.digits()?.1);
         let decimal = u8::try_from(scale)
             .ok()
             .filter(|_| !self.exceeds_decimal && self.integer_digits + scale <= 38)
             .map(|scale| ColumnType::Decimal { precision: 38, scale });
+
         match declared {
             Some(ColumnType::Double) => double.or(decimal),
             Some(ColumnType::Decimal { .. }) => decimal,
@@ -134,12 +136,14 @@ impl Schema {
             if value == Value::Null {
                 return;
             }
+
             let name = name.decode();
             let declared = source.get(&name);
             let Some(column) = columns.iter_mut().find(|column| column.name == name) else {
                 columns.push(Column { name: name.into_owned(), data_type: first_type(value, declared) });
                 return;
             };
+
             let current = column.data_type;
             let is_fixed = fixed.contains(&&*name);
             if let Some(index) = empty_columns.iter().position(|empty| *empty == name) {
@@ -150,14 +154,17 @@ impl Schema {
                     return;
                 }
             }
+
             if fits(value, current) {
                 return;
             }
+
             let wider = declared.and_then(|declared| current.changed_to(declared));
             let wider =
                 wider.into_iter().chain(current.widened_for(&value)).find(|wider| fits(value, *wider));
             let range = current.digits().and_then(|_| NumberRange::from_value(value, declared));
             let outgrow = |number| OutgrownColumn { name: name.to_string(), current, declared, number };
+
             match (wider, range) {
                 _ if is_fixed => does_row_fit = false,
                 (_, Some(range))
@@ -171,6 +178,7 @@ impl Schema {
             }
         })
         .ok()?;
+
         let schema = Self::new(columns).ok()?.with_empty_columns(&empty_columns);
         if does_row_fit && (schema != *self || !outgrown.is_empty()) {
             Some(Widening { schema, outgrown })
@@ -214,6 +222,7 @@ mod tests {
             ("e", "decimal"),
             ("dropped", "int"),
         ];
+
         let row = r#"{"a":1,"b":null,"c":"2026-01-01","masked":"x","d":1,"e":0.1234567890123}"#;
         assert_eq!(
             json(&sample(&types, row)),

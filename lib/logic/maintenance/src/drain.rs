@@ -67,6 +67,7 @@ pub fn check_no_empty_dirs(pods: &[Pod]) -> Result<(), Refusal> {
     if losing.is_empty() {
         return Ok(());
     }
+
     Err(Refusal::guard(format!(
         "these pods would lose the files in their emptyDir volumes: {}",
         format_pods(&losing)
@@ -86,6 +87,7 @@ pub fn check_evictable(host_name: &str, node: &Node, pods: &[Pod]) -> Result<(),
             ))
         });
     }
+
     let unmanaged_pods: Vec<_> = pods_to_evict
         .iter()
         .filter(|pod| pod.metadata.controller().is_none() && !pod.is_finished())
@@ -97,6 +99,7 @@ pub fn check_evictable(host_name: &str, node: &Node, pods: &[Pod]) -> Result<(),
             ..Refusal::guard(format!("nothing would recreate these pods: {}", format_pods(&unmanaged_pods)))
         });
     }
+
     Ok(())
 }
 
@@ -165,5 +168,6 @@ pub fn remove_listed(
             Err(error) => return Err(error),
         }
     }
+
     Ok(round)
 }

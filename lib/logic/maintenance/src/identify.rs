@@ -58,11 +58,13 @@ pub fn find_node<'a>(
     };
     let mut candidates: Vec<_> = nodes.clone().into_iter().filter(is_candidate).collect();
     let is_full_name = requested_name != host.name && requested_name.parse::<IpAddr>().is_err();
+
     if let Some(exact_match) =
         candidates.iter().find(|node| is_full_name && node_name(node) == requested_name)
     {
         return Ok(Some(exact_match));
     }
+
     // The same short name in another domain may be another machine.
     let is_certain = |node: &&Node| {
         node_name(node) == host.name
@@ -72,6 +74,7 @@ pub fn find_node<'a>(
     if candidates.iter().any(is_certain) {
         candidates.retain(is_certain);
     }
+
     let refuse = |reason: String, hint| Err(Refusal { code: "guard", reason, hint: Some(hint) });
     match candidates.as_slice() {
         [] => match nodes.into_iter().find(|node| has_address(node, host)) {
@@ -111,6 +114,7 @@ impl<'a> NodeIndex<'a> {
                 positions.entry(key).or_default().push(position);
             }
         }
+
         Self { nodes, positions }
     }
 
@@ -151,6 +155,7 @@ mod tests {
         if requested == "w1" {
             assert_eq!(describe(NodeIndex::new(&nodes).find(&platform, host)), found);
         }
+
         found
     }
 

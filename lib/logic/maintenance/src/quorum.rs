@@ -20,10 +20,12 @@ pub fn find_member<'a>(
             .map(Some)
             .ok_or_else(|| Refusal::guard(format!("no member of etcd has the peer URL {url}")));
     }
+
     let is_on_host = |member: &&Member| member.peer_hosts().any(|peer| is_host(platform, host, peer));
     let is_named = |member: &&Member| member.name.as_ref().is_some_and(|name| is_host(platform, host, name));
     let candidates: Vec<_> = etcd.members.list.iter().filter(is_on_host).collect();
     let hint = Some("name the right one with --peer-url; etcd-check lists them");
+
     match candidates.as_slice() {
         [] => match etcd.members.list.iter().find(is_named) {
             // A matching name is not enough: the member may be the successor, on another machine.
@@ -140,12 +142,14 @@ mod tests {
         let cluster = etcd_state(3, &[1, 2, 3]);
         assert_eq!(find_member(&cluster, &example_platform(), &host("cp2"), None).unwrap().unwrap().id, 2);
         assert_eq!(find_member(&cluster, &example_platform(), &host("w1"), None), Ok(None));
+
         let mut moved_member_state = cluster.clone();
         moved_member_state.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
         assert_eq!(
             find_member(&moved_member_state, &example_platform(), &host("cp2"), None).unwrap_err().code,
             "guard"
         );
+
         let by_url = find_member(
             &moved_member_state,
             &example_platform(),
@@ -162,6 +166,7 @@ mod tests {
             )
             .is_err()
         );
+
         let mut ambiguous_state = cluster.clone();
         ambiguous_state.members.list[2].peer_urls = vec!["https://10.77.0.22:3380".into()];
         assert!(
@@ -212,6 +217,7 @@ mod tests {
             assert_eq!(result.is_ok(), is_allowed, "{count} {alive:?} {removed}: {result:?}");
             assert!(result.is_ok() || result.unwrap_err().code == "quorum");
         }
+
         let mut state_with_learner = etcd_state(3, &[1, 2]);
         state_with_learner.members.list[2].is_learner = true;
         assert!(check_quorum_without(&state_with_learner, 3).is_ok());

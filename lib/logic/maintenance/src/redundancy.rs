@@ -46,6 +46,7 @@ pub fn single_hosts(platform: &Platform) -> Vec<SinglePoint> {
         ("worker", platform.with_role(Role::Worker).collect(), 2, "is the only worker"),
         ("etcd", identify::etcd_hosts(platform), 3, "is needed for the quorum of etcd"),
     ];
+
     let mut points = Vec::new();
     for (role, hosts, _, text) in groups.iter().filter(|(_, hosts, needed, _)| hosts.len() < *needed) {
         points.extend(hosts.iter().map(|host| SinglePoint {
@@ -119,6 +120,7 @@ impl Placement {
                 Some(SinglePoint { kind: Kind::LocalVolume, host, target, description })
             }));
         }
+
         points.extend(self.capacity_shortages());
         points
     }
@@ -129,6 +131,7 @@ impl Placement {
         for pod in self.scheduled_pods() {
             pods_by_node.entry(&pod.spec.node_name).or_default().push((pod, pod.spec.requests()));
         }
+
         let pods_on = |node: &Node| pods_by_node.get(&*node.metadata.name).cloned().unwrap_or_default();
         let subtract = |free: Resources, used: Resources| free.combine(used, |free, used| free - used);
         let free =
@@ -148,6 +151,7 @@ impl Placement {
                 let place = others.iter_mut().find(|(node, free)| fits(free) && pod.spec.allows(node));
                 place.map(|(_, free)| *free = subtract(*free, *needed)).is_none()
             });
+
             let example = pods.first()?.0.namespaced_name();
             let description =
                 format!("no other node can take {} of the pods of {host}, such as {example}", pods.len());
@@ -162,6 +166,7 @@ fn judge_workload(name: &str, pods: &[&Pod]) -> Vec<SinglePoint> {
     for pod in pods {
         *counts.entry(&pod.spec.node_name).or_default() += 1;
     }
+
     let total = pods.len();
     let may_vote = total >= 3 && matches!(name.split('/').nth(1), Some("statefulset" | "strimzipodset"));
     let judge = |(host, count): (&str, usize)| {
@@ -202,6 +207,7 @@ mod tests {
                 "spec": {"taints": taints},
                 "status": {"allocatable": {"memory": "4Gi"}, "conditions": [{"type": "Ready", "status": "True"}]}})
         };
+
         let taint = json!({"key": "control-plane", "effect": "NoSchedule"});
         let placement = Placement {
             nodes: from_value(json!([

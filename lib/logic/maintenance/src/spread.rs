@@ -36,6 +36,7 @@ fn choose<'a>(replicas: &[&'a Pod], returned: &[(&Node, SystemTime)]) -> Option<
     if !is_crowded || !has_destination || !newest.spec.prefers_spreading() || !is_safe_to_evict(newest) {
         return None;
     }
+
     Some(newest)
 }
 
@@ -75,6 +76,7 @@ mod tests {
                 "status": {"conditions": [{"type": "Ready", "status": "True"}]}})
         });
         edit(&mut pods[1]);
+
         let pods: Vec<Pod> = from_value(json!(pods)).unwrap();
         let node = from_value(json!({"metadata": {"name": "w2"}})).unwrap();
         let returned = [(&node, SystemTime::UNIX_EPOCH + Duration::from_secs(30))];

@@ -81,6 +81,7 @@ fn query_all_members(urls: &[String], tls: &Tls, deadline: Instant) -> Result<Et
         successes.max_by_key(|(status, _)| status.raft_index).map(|(_, members)| members.clone())
     };
     let Some(members) = newest_member_list(&responses) else { return Err(no_response_error(&responses)) };
+
     let has_responded = |id: u64| {
         responses.iter().any(|response| response.result.as_ref().is_ok_and(|(s, _)| s.member_id == id))
     };
@@ -90,6 +91,7 @@ fn query_all_members(urls: &[String], tls: &Tls, deadline: Instant) -> Result<Et
         .filter(|url| !urls.contains(url))
         .cloned()
         .collect();
+
     responses.extend(query_members(&discovered_urls, tls, deadline));
     let members = newest_member_list(&responses).unwrap_or(members);
     let statuses =
@@ -98,6 +100,7 @@ fn query_all_members(urls: &[String], tls: &Tls, deadline: Instant) -> Result<Et
     let mut urls: Vec<_> = following.iter().map(|(status, url)| (status.member_id, (*url).clone())).collect();
     urls.sort();
     urls.dedup_by_key(|(id, _)| *id);
+
     Ok(EtcdState {
         members,
         alive_ids: urls.iter().map(|(id, _)| *id).collect(),

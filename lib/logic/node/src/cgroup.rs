@@ -16,6 +16,7 @@ pub(crate) fn check(machine: &Machine, requirements: &Requirements, report: &mut
         report.not_applicable("cgroup", "no kubelet runs here");
         return;
     }
+
     let (major, minor) = requirements.kubernetes_version();
     let rejects_v1 = (major, minor) >= REJECTS_V1_SINCE;
     let fix = "remove systemd.unified_cgroup_hierarchy=0 and cgroup_no_v1 from the kernel's command line (or add systemd.unified_cgroup_hierarchy=1), then reboot";
@@ -42,6 +43,7 @@ pub(crate) fn check(machine: &Machine, requirements: &Requirements, report: &mut
                 .reference(DOCS_URL);
         }
     }
+
     if machine.is_running() && !machine.exists_live("/run/systemd/system") {
         report
             .warn(
@@ -70,6 +72,7 @@ pub(crate) fn version(machine: &Machine) -> Option<u8> {
         let stats = statfs(CGROUP_MOUNT).ok()?;
         return Some(if stats.filesystem_type() == CGROUP2_SUPER_MAGIC { 2 } else { 1 });
     }
+
     for path in ["/etc/default/grub", "/etc/kernel/cmdline", "/etc/default/grub.d/50-cloudimg-settings.cfg"] {
         let boot_config = machine.read_text(path).ok().flatten().unwrap_or_default();
         let lines = || boot_config.lines().filter(|line| !line.trim_start().starts_with('#'));
@@ -82,8 +85,10 @@ pub(crate) fn version(machine: &Machine) -> Option<u8> {
             _ => {}
         }
     }
+
     let os = machine.os_release().ok()?;
     let release: f32 = os.version.as_deref()?.parse().ok()?;
+
     // These are the first releases whose systemd mounts version 2 by default.
     let first_v2_release = match (os.id.as_str(), os.family()) {
         ("debian", _) => 11.0,

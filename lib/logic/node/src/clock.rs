@@ -28,6 +28,7 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) {
         report.not_applicable("time", "a container uses the clock of its host");
         return;
     }
+
     if let Some(service) = TIME_SERVICES.iter().find(|service| machine.is_enabled(service)) {
         // A daemon's control group may be named after another of its aliases.
         let is_stopped = machine.exists_live("/sys/fs/cgroup/system.slice")
@@ -41,6 +42,7 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) {
         check_synchronized(machine, report);
         return;
     }
+
     let timesyncd_unit = if machine.is_masked(TIMESYNCD) { None } else { machine.unit_path(TIMESYNCD) };
     let Some(unit) = timesyncd_unit else {
         if !machine.is_running() && machine.unit_path("sysinit.target").is_none() {
@@ -54,6 +56,7 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) {
             .fix("install chrony");
         return;
     };
+
     report
         .fail_fixable("time", "no service synchronizes the clock, but systemd-timesyncd is installed")
         .want(TIMESYNCD);
@@ -63,6 +66,7 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) {
     ] {
         report.desired_entries.push(DesiredEntry::link(link, &unit));
     }
+
     if machine.exists_live("/run/systemd/system") {
         report.desired_entries.push(DesiredEntry::setting(format!("service {TIMESYNCD}"), Some("active")));
     }

@@ -25,6 +25,7 @@ pub(crate) fn check(
             .fix("correct --host or the platform document; to rename a node, reset it and join it again");
         return check_machine_ids(machine, report);
     }
+
     let hostname_text = machine.read_text(HOSTNAME_PATH)?.unwrap_or_default();
     let configured_hostname = (1..).zip(hostname_text.lines()).find(|(_, line)| {
         let line = line.trim();
@@ -57,6 +58,7 @@ pub(crate) fn check(
             }
         }
     }
+
     check_machine_ids(machine, report)
 }
 
@@ -80,6 +82,7 @@ fn matches_hostname(current: &str, name: &str) -> bool {
             && !label.starts_with('-')
             && !label.ends_with('-')
     };
+
     // The kernel limits a hostname to 64 bytes.
     let domain = current.strip_prefix(name).and_then(|rest| rest.strip_prefix('.'));
     current == name
@@ -123,6 +126,7 @@ fn check_machine_ids(machine: &Machine, report: &mut InspectionReport) -> Result
     } else {
         report.pass("machine-id", "the first boot creates one").file(MACHINE_ID_PATH);
     }
+
     if machine.is_running() {
         const PRODUCT_UUID_PATH: &str = "/sys/class/dmi/id/product_uuid";
         let uuid = machine.read_live(PRODUCT_UUID_PATH).map(|uuid| uuid.trim().to_owned());
@@ -133,6 +137,7 @@ fn check_machine_ids(machine: &Machine, report: &mut InspectionReport) -> Result
             report.not_applicable("product-uuid", "the machine has no DMI");
         }
     }
+
     Ok(())
 }
 

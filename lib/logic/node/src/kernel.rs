@@ -41,6 +41,7 @@ impl LiveSettings for Kernel {
                 Err(error) => Err(io_error(&format!("reading {name}"), &error)),
             };
         }
+
         Ok(match name.split_once(' ') {
             None => machine.read_live("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned()),
             Some(("swap", path)) => {
@@ -75,6 +76,7 @@ impl LiveSettings for Kernel {
                     .map_err(|error| io_error(&format!("writing {value} to {name}"), &error)),
             };
         }
+
         match (name.split_once(' '), value) {
             (None, value) => {
                 let action = "setting the hostname";
@@ -110,6 +112,7 @@ impl LiveSettings for Kernel {
         if any_changed(&|path| path.starts_with("/etc/ufw")) && Path::new("/usr/sbin/ufw").exists() {
             reload_ufw(&Machine::running())?;
         }
+
         if any_changed(&|path| path.starts_with("/etc/firewalld"))
             && is_service_running(&Machine::running(), "firewalld.service")
         {
@@ -173,6 +176,7 @@ fn run_with_limits(command: &mut Command, limits: &RunOptions) -> Result<(), Set
         ProcessExit::Code(code) => format!("status {code}"),
         ProcessExit::Signal(signal) => format!("ended by signal {signal}"),
     };
+
     let stderr = String::from_utf8_lossy(&output.stderr);
     let reason = stderr.lines().next_back().map_or(reason, str::to_owned);
     Err(SettingError::unavailable(format!("{command_line}: {reason}")))

@@ -21,10 +21,12 @@ impl<'a> KubernetesUrl<'a> {
     pub fn parse(text: &'a str) -> Option<Self> {
         let authority_start = text.find("//").map_or(0, |index| index + 2);
         let path_start = authority_start + text[authority_start..].find('/')?;
+
         // CRI-O is published next to Kubernetes, with the same minor versions.
         if words(&text[path_start..]).iter().any(|word| word == "cri" || word == "crio") {
             return None;
         }
+
         text[path_start..].match_indices("1.").find_map(|(offset, _)| {
             let before = &text[..path_start + offset];
             let after = &text[path_start + offset + 2..];
@@ -32,6 +34,7 @@ impl<'a> KubernetesUrl<'a> {
             if after[digit_count..].starts_with('.') {
                 return None;
             }
+
             let minor = after[..digit_count].parse().ok()?;
             let words = words(before[path_start..].trim_end_matches('v'));
             let is_upstream_layout = words.ends_with(&["core".to_owned(), "stable".to_owned()]);

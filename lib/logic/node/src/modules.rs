@@ -46,6 +46,7 @@ pub(crate) fn check(
         crate::remove_unneeded_file(machine, MODULES_LOAD_FILE, "modules-file", report);
         return Ok(());
     }
+
     let modules = required_modules(requirements);
     let blacklist = blacklisted_modules(machine)?;
     for (name, reason) in &modules {
@@ -60,6 +61,7 @@ pub(crate) fn check(
         }
         check_module(machine, name, reason, report)?;
     }
+
     let modules_conf: String = modules.iter().map(|(name, _)| format!("{name}\n")).collect();
     let modules_conf =
         format!("# By node-prep: what Kubernetes and Calico need of the kernel.\n{modules_conf}");
@@ -84,6 +86,7 @@ pub(crate) fn check(
         .file(MODULES_LOAD_FILE);
         report.desired_entries.push(DesiredEntry::file(MODULES_LOAD_FILE, modules_conf, 0o644));
     }
+
     Ok(())
 }
 
@@ -116,6 +119,7 @@ fn required_modules(requirements: &Requirements) -> Vec<(&'static str, &'static 
             modules.push(("wireguard", "Calico encrypts the traffic between nodes"));
         }
     }
+
     modules
 }
 
@@ -157,6 +161,7 @@ fn check_module(machine: &Machine, name: &str, reason: &str, report: &mut Inspec
             report.unknown("module", format!("{reason}, but this tree has no kernel")).current(name)
         }
     };
+
     Ok(())
 }
 
@@ -171,6 +176,7 @@ fn module_state(machine: &Machine, name: &str) -> Result<(ModuleState, String)> 
         };
         return Ok((state, kernel));
     }
+
     let mut worst_state = (ModuleState::NoKernel, String::new());
     for kernel in machine.list_directory("/lib/modules") {
         let state = installed_state(machine, &kernel, name)?;
@@ -191,6 +197,7 @@ fn installed_state(machine: &Machine, kernel: &str, name: &str) -> Result<Module
         };
         Ok(index_text.lines().filter_map(|line| line.split_whitespace().next()).any(is_module_file))
     };
+
     Ok(if is_listed_in("modules.builtin")? {
         ModuleState::BuiltIn
     } else if is_listed_in("modules.dep")? {
@@ -228,6 +235,7 @@ fn blacklisted_modules(machine: &Machine) -> Result<Vec<(String, u32, String)>> 
             if seen_files.contains(&name) {
                 continue;
             }
+
             seen_files.push(name);
             let modprobe_conf = machine.read_text(&path)?.unwrap_or_default();
             for (number, line) in (1..).zip(modprobe_conf.lines()) {
@@ -245,6 +253,7 @@ fn blacklisted_modules(machine: &Machine) -> Result<Vec<(String, u32, String)>> 
             }
         }
     }
+
     Ok(entries)
 }
 

@@ -82,6 +82,7 @@ pub(crate) fn check(
         finding.want(program.0);
         finding.fix = package_name(&program, family).map(|package| format!("install {package}"));
     }
+
     if has_all_programs {
         report.pass("package", "every program that Kubernetes starts is installed");
     }

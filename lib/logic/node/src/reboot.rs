@@ -27,6 +27,7 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) -> Result<
         report.not_applicable(CHECK, "an image tree runs no kernel");
         return Ok(());
     };
+
     let kernels = installed_kernels(machine);
     let successor = find_successor(&running, &kernels);
     if machine.exists_live(MARKER_PATH) {
@@ -50,6 +51,7 @@ pub(crate) fn check(machine: &Machine, report: &mut InspectionReport) -> Result<
     } else {
         report.pass(CHECK, "the installed updates are in effect").current(&running);
     }
+
     Ok(())
 }
 
@@ -87,6 +89,7 @@ fn find_successor<'a>(running: &str, kernels: &'a [InstalledKernel]) -> Option<&
             segments(release).take(3).gt(segments(running).take(3))
         }
     };
+
     // A container, or a machine that boots from the network, runs a kernel that it never had.
     let candidates = kernels.iter().filter(|kernel| {
         is_newer(&kernel.release)

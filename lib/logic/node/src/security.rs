@@ -30,6 +30,7 @@ fn check_selinux(
     let configured_mode = configured_mode.last();
     let live_enforce_value = machine.read_live(SELINUX_ENFORCE);
     let is_enforcing = live_enforce_value.as_deref().map(str::trim) == Some("1");
+
     let Some((line, mode)) = configured_mode else {
         if is_enforcing {
             report.warn("selinux", "it is enforced, although not configured").file(SELINUX_ENFORCE);
@@ -38,6 +39,7 @@ fn check_selinux(
         }
         return Ok(());
     };
+
     if requirements.options.selinux_permissive && (mode == "enforcing" || is_enforcing) {
         report
             .fail_fixable("selinux", "permissive by request")
@@ -51,6 +53,7 @@ fn check_selinux(
         }
         return Ok(());
     }
+
     // Without the container policy package, containerd's files do not get their labels.
     let has_container_policy =
         ["/usr/share/selinux/packages/container.pp.bz2", "/usr/share/selinux/packages/container.pp"]
@@ -72,6 +75,7 @@ fn check_selinux(
     } else {
         report.pass("selinux", "Kubernetes works with it").file(SELINUX_CONFIG).line(line).current(mode);
     }
+
     Ok(())
 }
 
@@ -92,6 +96,7 @@ fn check_apparmor(machine: &Machine, report: &mut InspectionReport) {
     let apparmor_enabled = machine.read_live("/sys/module/apparmor/parameters/enabled");
     let has_parser =
         ["/sbin/apparmor_parser", "/usr/sbin/apparmor_parser"].iter().any(|path| machine.exists(path));
+
     match apparmor_enabled.as_deref().map(str::trim) {
         Some("Y") if !has_parser => {
             report

@@ -40,6 +40,7 @@ pub(crate) fn check(
         report.not_applicable("swap", "no kubelet runs here");
         return report_disabled_swap(machine, false, report);
     }
+
     match requirements.platform.cluster.swap {
         Swap::Off => {}
         Swap::NoSwap => {
@@ -51,6 +52,7 @@ pub(crate) fn check(
             return report_disabled_swap(machine, true, report);
         }
     }
+
     check_fstab(machine, report)?;
     check_units(machine, report)?;
     check_zram(machine, report)?;
@@ -61,6 +63,7 @@ pub(crate) fn check(
     if report.findings.is_empty() {
         report.pass("swap", "no swap, and swap.target is masked");
     }
+
     Ok(())
 }
 
@@ -74,6 +77,7 @@ fn report_disabled_swap(
     const SWAP_DISABLED_CHECK: &str = "swap-disabled";
     const SWAP_DISABLED_MESSAGE: &str =
         "node-prep turned this swap off, which the platform no longer asks for";
+
     let mut paths = vec!["/etc/fstab".to_owned(), CLOUD_INIT_OVERRIDE.to_owned(), ZRAM_CONFIG.to_owned()];
     paths.extend(
         machine
@@ -87,6 +91,7 @@ fn report_disabled_swap(
             .iter()
             .map(|unit| format!("{ADMIN_UNIT_DIR}/{unit}/50-node-prep.conf")),
     );
+
     let mut is_disabled = false;
     for path in paths {
         for (line, text) in (1..).zip(machine.read_text(&path)?.unwrap_or_default().lines()) {
@@ -101,6 +106,7 @@ fn report_disabled_swap(
             report.fail(SWAP_DISABLED_CHECK, SWAP_DISABLED_MESSAGE).file(&path).line(line).fix(fix);
         }
     }
+
     if (is_disabled || is_swap_needed) && machine.is_masked(SWAP_TARGET) {
         let finding =
             report.fail(SWAP_DISABLED_CHECK, "no swap is activated at boot while swap.target is masked");
@@ -125,6 +131,7 @@ fn check_limited_swap(machine: &Machine, report: &mut InspectionReport) {
 
 fn check_fstab(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const FSTAB_PATH: &str = "/etc/fstab";
+
     let Some(fstab_bytes) = machine.read_bytes(FSTAB_PATH)? else { return Ok(()) };
     let mut fstab = Fstab::new(fstab_bytes);
     let swaps: Vec<Entry> = fstab.entries().filter(Entry::is_swap).collect();
@@ -136,6 +143,7 @@ fn check_fstab(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             .line(entry.line)
             .current(source);
     }
+
     if !swaps.is_empty() {
         fstab.comment_out(&swaps, DISABLED_LINE_PREFIX);
         report.desired_entries.push(machine.with_content(FSTAB_PATH, fstab.as_bytes()));
@@ -152,6 +160,7 @@ fn check_units(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             if seen_units.contains(&unit) {
                 continue;
             }
+
             seen_units.push(unit.clone());
             let drop_in = format!("{ADMIN_UNIT_DIR}/{unit}.d/50-node-prep.conf");
             if machine.is_masked(&unit)
@@ -159,6 +168,7 @@ fn check_units(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             {
                 continue;
             }
+
             let path = format!("{directory}/{unit}");
             report.fail_fixable("swap-unit", "the unit creates swap").file(&path).current(unit.clone());
             let is_admin_unit = directory == ADMIN_UNIT_DIR;
@@ -169,6 +179,7 @@ fn check_units(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             });
         }
     }
+
     Ok(())
 }
 
@@ -178,6 +189,7 @@ fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const ZRAM_CONFIG_NAME: &str = "zram-generator.conf";
     const CONFIG_DIRS: [&str; 4] =
         ["/etc/systemd", "/run/systemd", "/usr/local/lib/systemd", "/usr/lib/systemd"];
+
     let mut files = Vec::new();
     files.extend(
         CONFIG_DIRS
@@ -189,6 +201,7 @@ fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
         let directory = format!("{config_dir}/{ZRAM_CONFIG_NAME}.d");
         files.extend(machine.list_directory(&directory).iter().map(|name| format!("{directory}/{name}")));
     }
+
     for path in files {
         let zram_config = machine.read_text(&path)?.unwrap_or_default();
         let (lines, disabled_config) = comment_out_zram_swap(&zram_config);
@@ -198,9 +211,11 @@ fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
                 .file(&path)
                 .line(*line);
         }
+
         if lines.is_empty() {
             continue;
         }
+
         if path.starts_with("/etc/") {
             report.desired_entries.push(machine.with_content(&path, disabled_config));
         } else {
@@ -210,6 +225,7 @@ fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
             report.desired_entries.push(DesiredEntry::file(format!("/etc{name}"), override_text, 0o644));
         }
     }
+
     Ok(())
 }
 
@@ -228,10 +244,12 @@ fn comment_out_zram_swap(text: &str) -> (Vec<u32>, String) {
             let value = value.trim();
             *is_swap &= !(key == "mount-point" || (key == "fs-type" && value != "swap"));
         }
+
         if let Some((_, _, lines)) = sections.last_mut() {
             lines.push(line);
         }
     }
+
     let line_numbers = sections.iter().filter(|(_, is_swap, _)| *is_swap).map(|(line, ..)| *line).collect();
     let edited_lines = sections.iter().flat_map(|(_, is_swap, lines)| {
         lines.iter().map(move |line| {
@@ -266,6 +284,7 @@ fn check_services(machine: &Machine, report: &mut InspectionReport) {
 fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     const CLOUD_CONFIG_DIR: &str = "/etc/cloud/cloud.cfg.d";
     const NO_SWAP_CONFIG: &str = "# By node-prep: no swap on Kubernetes nodes.\nswap: {size: 0}\n";
+
     let swap_section_line = |text: Option<String>| -> Option<u32> {
         let text = text.unwrap_or_default();
         (1..).zip(text.lines()).find(|(_, line)| line.starts_with("swap:")).map(|(number, _)| number)
@@ -277,6 +296,7 @@ fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<
             .iter()
             .map(|name| format!("{CLOUD_CONFIG_DIR}/{name}")),
     );
+
     let is_overridden = machine.read_text(CLOUD_INIT_OVERRIDE)?.as_deref() == Some(NO_SWAP_CONFIG);
     for path in files.iter().filter(|path| *path != CLOUD_INIT_OVERRIDE) {
         if let Some(line) = swap_section_line(machine.read_text(path)?)
@@ -290,6 +310,7 @@ fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> Result<
             report.desired_entries.push(DesiredEntry::file(CLOUD_INIT_OVERRIDE, NO_SWAP_CONFIG, 0o644));
         }
     }
+
     // User data comes from the cloud provider, so it cannot be edited here, and it overrides all files.
     let user_data = "/var/lib/cloud/instance/cloud-config.txt";
     if let Some(line) = swap_section_line(machine.read_text(user_data)?) {
@@ -306,6 +327,7 @@ fn check_swap_target(machine: &Machine, report: &mut InspectionReport) {
     if machine.is_masked(SWAP_TARGET) {
         return;
     }
+
     // systemd-gpt-auto-generator activates partitions of type swap without any configuration.
     let message = "systemd starts swap units and GPT swap partitions through swap.target";
     let has_swap = report.findings.iter().any(|entry| entry.finding.status == Status::Fail)
@@ -315,6 +337,7 @@ fn check_swap_target(machine: &Machine, report: &mut InspectionReport) {
     } else {
         report.warn_fixable("swap-target", message)
     };
+
     finding
         .file(format!("{ADMIN_UNIT_DIR}/{SWAP_TARGET}"))
         .want("masked")
@@ -334,6 +357,7 @@ fn check_active_swap(machine: &Machine, report: &mut InspectionReport) {
             report.fail_fixable("swap-generated", "generated unit; masking swap.target stops it").file(&unit);
         }
     }
+
     for (path, _) in parse_proc_swaps(&machine.read_live("/proc/swaps").unwrap_or_default()) {
         report
             .fail_fixable("swap-active", "the kubelet refuses to start with swap")
@@ -364,6 +388,7 @@ fn unescape_octal(path: &str) -> String {
             None => (path_bytes.push(*first), remaining_bytes = tail),
         };
     }
+
     String::from_utf8_lossy(&path_bytes).into_owned()
 }
 

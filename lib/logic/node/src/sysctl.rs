@@ -113,6 +113,7 @@ fn required_tunables(requirements: &Requirements) -> Vec<Tunable> {
         reason,
     };
     let mut tunables: Vec<_> = REQUIRED_SYSCTLS.map(tunable).into();
+
     let network = &requirements.platform.network;
     if network.pod_cidr6.is_some() || network.node_cidrs.iter().any(|cidr| cidr.family() == Family::V6) {
         tunables.insert(1, tunable(exact_parameter(IPV6_FORWARDING, 1, FORWARDING_REASON)));
@@ -132,6 +133,7 @@ fn accept_ra_tunables(files: &SysctlFiles, machine: &Machine, requirements: &Req
         .iter()
         .chain(&files.sysctl_conf)
         .filter_map(|assignment| interface(&assignment.key));
+
     let names: BTreeSet<_> = configured_interfaces.chain(requirements.host.interface.clone()).collect();
     let without_managed_file = files.with_managed_file("");
     let keys = names.into_iter().map(|name| format!("net/ipv6/conf/{name}/accept_ra"));
@@ -144,12 +146,14 @@ fn accept_ra_tunables(files: &SysctlFiles, machine: &Machine, requirements: &Req
         if effective_values.peek().is_some() {
             return effective_values.any(|value| value == "1");
         }
+
         let is_managed = files
             .assignments
             .iter()
             .any(|assignment| assignment.file == MANAGED_FILE && assignment.key == *key);
         is_managed || machine.read_live(&format!("/proc/sys/{key}")).is_some_and(|live| live.trim() == "1")
     };
+
     let reason = "a forwarding host only accepts a default route from router advertisements with 2";
     keys.filter(needs_override)
         .map(|key| Tunable { key, desired_value: 2, default_value: 2, min_value: None, reason })
@@ -167,6 +171,7 @@ pub(crate) fn check(
         crate::remove_unneeded_file(machine, MANAGED_FILE, "sysctl-file", report);
         return Ok(());
     }
+
     let sysctl_files = SysctlFiles::read(machine)?;
     let mut tunables_to_check = required_tunables(requirements);
     if tunables_to_check.iter().any(|tunable| tunable.key == IPV6_FORWARDING) {
@@ -175,6 +180,7 @@ pub(crate) fn check(
     for tunable in tunables_to_check.iter_mut().filter(|tunable| tunable.min_value.is_some()) {
         tunable.desired_value = tunable.desired_value.max(sysctl_files.largest_value(&tunable.key));
     }
+
     let mut managed_text = "# By node-prep for Kubernetes. A later file would win.\n".to_owned();
     let tunables: Vec<_> = tunables_to_check
         .into_iter()
@@ -183,11 +189,13 @@ pub(crate) fn check(
     for (_, tunable) in tunables.iter().filter(|(is_managed, _)| *is_managed) {
         managed_text += &format!("{} = {}\n", tunable.key.replace('/', "."), tunable.desired_value);
     }
+
     let planned_files = sysctl_files.with_managed_file(&managed_text);
     for (is_managed, tunable) in &tunables {
         check_persistent_value(tunable, *is_managed, &sysctl_files, &planned_files, report);
         check_live_value(tunable, machine, report)?;
     }
+
     report_obsolete_lines(&sysctl_files, &planned_files, report);
     report.desired_entries.insert(0, DesiredEntry::file(MANAGED_FILE, managed_text, 0o644));
     Ok(())
@@ -199,6 +207,7 @@ fn report_obsolete_lines(files: &SysctlFiles, planned: &SysctlFiles, report: &mu
         let is_needed = planned
             .managed_assignments()
             .any(|assignment| (&assignment.key, &assignment.value) == (&line.key, &line.value));
+
         if !is_needed {
             let current_setting =
                 format!("{} = {}", line.key.replace('/', "."), line.value.as_deref().unwrap_or(""));
@@ -227,6 +236,7 @@ impl SysctlFiles {
             machine.list_directory(directory).into_iter().map(move |name| (number, name))
         });
         let mut names: Vec<_> = existing_files.collect();
+
         // Include the managed file in the order even if it does not exist yet.
         names.push((0, MANAGED_FILE_NAME.to_owned()));
         let mut assignments = Vec::new();
@@ -239,6 +249,7 @@ impl SysctlFiles {
             }
             assignments.extend(file_assignments);
         }
+
         let parse_file = |path: &str| -> Result<Vec<Assignment>> {
             Ok(sysctl::parse(path, &machine.read_text(path)?.unwrap_or_default()))
         };
@@ -289,6 +300,7 @@ impl SysctlFiles {
         if tunable.min_value.is_none() {
             return true;
         }
+
         let without_managed_file = self.with_managed_file("");
         let other_assignments = without_managed_file
             .effective_assignments(&tunable.key)
@@ -301,6 +313,7 @@ impl SysctlFiles {
                 > without_managed_file.largest_value(&tunable.key).max(tunable.default_value);
             return is_raised || !effective_values.all(|value| tunable.accepts(&value));
         }
+
         let is_managed = self
             .assignments
             .iter()
@@ -328,6 +341,7 @@ fn check_persistent_value(
         Some(value) => tunable.accepts(value),
         None => !should_manage,
     };
+
     let describe = |winner: &Assignment| match &winner.value {
         Some(value) => format!("{name} = {value}"),
         None => format!("-{name}"),
@@ -347,6 +361,7 @@ fn check_persistent_value(
             .reference("sysctl.d(5)");
         return;
     }
+
     let winners = files.effective_assignments(&tunable.key);
     match winners.into_iter().find(|(_, assignment)| !is_acceptable(assignment)) {
         None => {
@@ -385,6 +400,7 @@ fn check_live_value(tunable: &Tunable, machine: &Machine, report: &mut Inspectio
     if !machine.is_running() {
         return Ok(());
     }
+
     let path = tunable.path();
     let expected_value = tunable.desired_value.to_string();
     match machine.read_live(&path) {
@@ -418,6 +434,7 @@ fn check_live_value(tunable: &Tunable, machine: &Machine, report: &mut Inspectio
                 .want(expected_value);
         }
     }
+
     Ok(())
 }
 
@@ -439,12 +456,14 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
+
         let platform = platform::parse(document).unwrap();
         let requirements = Requirements {
             platform: &platform,
             host: platform.host("w1").unwrap(),
             options: Options::default(),
         };
+
         let mut report = InspectionReport::new("t", "w1");
         check(&Machine::tree(tree.path()), &requirements, &mut report).unwrap();
         let failed_findings = report.findings.iter().filter(|entry| entry.finding.status == Status::Fail);
@@ -462,6 +481,7 @@ mod tests {
             run_check(&[("etc/sysctl.conf", forwarding_off)], EXAMPLE_PLATFORM).1,
             ["/etc/sysctl.conf"]
         );
+
         let ufw = [
             ("etc/ufw/ufw.conf", "ENABLED=yes\n"),
             ("etc/default/ufw", "IPT_SYSCTL=/etc/ufw/sysctl.conf\n"),
@@ -480,6 +500,7 @@ mod tests {
             let (settings, _) = run_check(&[("etc/sysctl.d/9.conf", &file(value))], document);
             settings.iter().any(|setting| setting == "net.ipv6.conf.ens3.accept_ra = 2")
         };
+
         assert!(
             sets_accept_ra("1", &dual_stack_platform)
                 && !sets_accept_ra("2", &dual_stack_platform)

@@ -57,6 +57,7 @@ fn replace_fields(object: &[u8], path: &[&str], replacements: &[(&str, &str)]) -
                 None => change::json_text(value).as_bytes(),
             },
         };
+
         if copy.len() > 1 {
             copy.push(b',');
         }

@@ -33,11 +33,13 @@ impl PartitionerCheck {
         let reason = format!(
             "its messages are partitioned by {detected}; with {partitioner}, keys move to other partitions"
         );
+
         if is_from_document {
             return Err(Error::invalid(context, reason).hint(format!(
                 "set topics.{topic}.partitioner to {detected}, or use a new topic; --partitioner {partitioner} writes anyway"
             )));
         }
+
         fault::log::warn_with_hint(
             format!("{context}: {reason}"),
             format!("--partitioner {detected} keeps the messages of each key in order"),

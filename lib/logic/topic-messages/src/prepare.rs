@@ -76,6 +76,7 @@ impl RecordPreparer {
             encode(encoders, for_old_key)?;
             self.check_size(for_old_key)?;
         }
+
         encode(encoders, record)?;
         self.check_size(record).map(|()| delivery)
     }
@@ -100,6 +101,7 @@ impl RecordPreparer {
         if let Some(text) = &self.key_text {
             record.key = Some(Cow::Owned(text.clone()));
         }
+
         if self.key_paths.is_empty()
             && record.key.is_none()
             && record.partition.is_none()
@@ -136,6 +138,7 @@ impl RecordPreparer {
         if usize::try_from(number).is_ok_and(|number| number < self.partition_count) {
             return Ok(Some(number));
         }
+
         Err(InvalidMessage::field("partition", format!("{number}: the topic has {}", self.partition_count)))
     }
 
@@ -166,6 +169,7 @@ impl RecordPreparer {
         let FoundFields { values, change, old_values, has_placeholder } = self.find_fields(record)?;
         self.has_seen_changes |= change.is_some();
         let op = change.map(|change| change.op);
+
         // A delete may carry only its key columns.
         let is_partial = record.value.is_none() || has_placeholder || op.is_some_and(|op| op != Op::Insert);
         let headers = self.build_headers(&values, is_partial)?;
@@ -179,12 +183,14 @@ impl RecordPreparer {
             let concerns_all = op == Some(Op::Truncate) && record.partition.is_none();
             return Ok(if concerns_all { Delivery::AllPartitions } else { Delivery::Single });
         }
+
         let key = self.build_key(&values)?;
         let is_change = || {
             let is_flattened = |value| matches!(change::Decoder::default().decode(value), Ok(Some(_)));
             op.is_some() || record.value.as_deref().is_some_and(is_flattened)
         };
         let old_key = if old_values.is_empty() { None } else { Some(self.build_key(&old_values)?) };
+
         // The partitioners scatter messages with a null or empty key, but changes must stay in order.
         let partition_of = |key: &Option<Vec<u8>>| {
             let is_scattered = match self.partitioning {
@@ -194,6 +200,7 @@ impl RecordPreparer {
             record.partition.or((is_scattered && is_change()).then_some(0))
         };
         let partition = partition_of(&key);
+
         let (Some(old_key), Some(change), Some(update)) =
             (old_key.filter(|old_key| *old_key != key), change, &record.value)
         else {
@@ -202,6 +209,7 @@ impl RecordPreparer {
             record.headers.extend(headers);
             return Ok(Delivery::Single);
         };
+
         let [delete, insert] = key_change::split(update, &change, &self.source_key);
         let own = |bytes: &Bytes| Cow::Owned(bytes.to_vec());
         let delete_headers = record.headers.iter().map(|(name, value)| (own(name), value.as_ref().map(own)));
@@ -215,6 +223,7 @@ impl RecordPreparer {
                 .chain([self.key_header(key_change::NEW_KEY_HEADER, &values)])
                 .collect(),
         };
+
         let old_key_header = self.key_header(key_change::OLD_KEY_HEADER, &old_values);
         record.headers.extend(headers.into_iter().chain([old_key_header]));
         record.partition = partition;
@@ -274,6 +283,7 @@ fn encode(encoders: &Encoders, record: &mut ProducerRecord) -> Result<(), Invali
         encoder.encode(value, &mut framed).map_err(|reason| InvalidMessage::field("value", reason))?;
         *value = Cow::Owned(framed);
     }
+
     Ok(())
 }
 
@@ -444,6 +454,7 @@ mod tests {
         assert!(
             preparer.prepare(&mut record("x")).unwrap_err().to_string().starts_with("partition: missing")
         );
+
         let in_partition = |partition| ProducerRecord { partition: Some(partition), ..record("x") };
         assert_eq!(preparer.prepare(&mut in_partition(3)), Ok(Delivery::Single));
         assert_eq!(
@@ -470,6 +481,7 @@ mod tests {
             ),
             (100, 99)
         );
+
         let preparer = RecordPreparer { max_message_bytes: 1999, ..preparer(&[]) };
         assert_eq!(
             (

@@ -37,6 +37,7 @@ pub fn check_source_key(
     if !columns.is_former_key(key_paths) {
         return Ok(());
     }
+
     let old_key = key_paths.join(", ");
     let key = columns.key.join(",");
     let reason = format!(
@@ -46,6 +47,7 @@ pub fn check_source_key(
         fault::log::warn(reason);
         return Ok(());
     }
+
     let new_key =
         if key.is_empty() { "give the source a key".to_owned() } else { format!("use --key {key}") };
     Err(Error::invalid("reading arguments", reason).hint(format!(

@@ -42,6 +42,7 @@ impl FieldFinder {
             has_envelope_path |= segments
                 .first()
                 .is_some_and(|name| *name == "payload" || change::ENVELOPE_FIELDS.contains(name));
+
             // `after.id` also finds the ID of a deleted row.
             let in_row = match &segments[..] {
                 ["payload", "after", rest @ ..] | ["after", rest @ ..] if !rest.is_empty() => rest,
@@ -56,6 +57,7 @@ impl FieldFinder {
                 row_selector.select(&pointer).unwrap_or_default(),
             ));
         }
+
         Self { selector, row_selector, slots, has_envelope_path }
     }
 
@@ -68,6 +70,7 @@ impl FieldFinder {
                 if is_framed(value) { NEEDS_REGISTRY.to_owned() } else { error.to_string() },
             )
         })?;
+
         let mut values: Vec<_> = self.slots.iter().map(|(slot, _)| selected[*slot]).collect();
         let may_be_change = self.has_envelope_path || values.contains(&Value::Missing);
         let Some(change) = may_be_change.then(|| change::read(value)).flatten() else {
@@ -80,6 +83,7 @@ impl FieldFinder {
                     *value = row_value;
                 }
             }
+
             // A flattened change has a placeholder for a long value that it has not changed.
             let has_placeholder = values.iter().any(|value| change::is_unavailable(*value));
             for value in values.iter_mut().filter(|value| change::is_unavailable(**value)) {
@@ -87,10 +91,12 @@ impl FieldFinder {
             }
             return Ok(FoundFields { values, has_placeholder, ..FoundFields::default() });
         };
+
         let mut before = change.before.map_or_default(|row| self.find_in_row(row));
         // An update leaves out long values that it has not changed.
         overlay(&mut values, &before);
         overlay(&mut values, &change.after.map_or_default(|row| self.find_in_row(row)));
+
         let mut old_values = Vec::new();
         if change.op == Op::Update && !before.is_empty() {
             // Debezium also writes null for the columns of an old row that it does not know.
@@ -102,6 +108,7 @@ impl FieldFinder {
             old_values.clone_from(&values);
             overlay(&mut old_values, &before);
         }
+
         Ok(FoundFields { values, change: Some(change), old_values, has_placeholder: false })
     }
 
@@ -113,6 +120,7 @@ impl FieldFinder {
             _ => {}
         })
         .ok()?;
+
         let mut selected = self.selector.empty_slots();
         self.selector.extract(key, &mut selected).ok()?;
         let mut values: Vec<_> = self.slots.iter().map(|(slot, _)| selected[*slot]).collect();

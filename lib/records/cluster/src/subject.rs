@@ -71,6 +71,7 @@ impl<'a> Subject<'a> {
         if segments.contains(&"") {
             return Self::Named(target);
         }
+
         match segments[..] {
             [namespace, kind, name] => Self::Object(ObjectRef { namespace: Some(namespace), kind, name }),
             [namespace, name] if WORKLOAD_KINDS.contains(&check) => {

@@ -73,6 +73,7 @@ impl Metric {
         if self.name == PART_HEALTH || self.is_inactive() {
             return None;
         }
+
         let health = self.verdict()?;
         let mut metric = Self {
             name: PART_HEALTH.to_owned(),
@@ -165,12 +166,14 @@ impl Thresholds {
         for limit in upper.iter_mut() {
             *limit = limit.filter(|limit| *limit != 0.0);
         }
+
         // Zero is a real limit only below a temperature's upper one.
         if !name.ends_with("_celsius") || upper.iter().all(Option::is_none) {
             for limit in lower.iter_mut() {
                 *limit = limit.filter(|limit| *limit != 0.0);
             }
         }
+
         let has_overlap = lower.iter().flatten().any(|low| upper.iter().flatten().any(|high| low >= high));
         let [lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal] =
             numbers;

@@ -57,9 +57,11 @@ impl KnownParts {
             ("fan_speed_rpm" | "fan_speed_percent", _) => Some("fan"),
             _ => None,
         };
+
         if kind.is_none() && !is_powered_off {
             return;
         }
+
         let scrape = self.unfinished_scrapes.entry(metric.target.clone()).or_default();
         scrape.is_powered_off |= is_powered_off;
         let (Some(kind), Some(id)) = (kind, label("id")) else { return };
@@ -67,6 +69,7 @@ impl KnownParts {
         if !is_missing && (metric.value.is_some() || metric.state.as_deref() == Some(UNRATED)) {
             scrape.in_use.insert(id.to_owned());
         }
+
         let name = label("name").unwrap_or(id).to_owned();
         scrape.listed.insert(id.to_owned(), Part { kind: kind.to_owned(), name, is_missing });
     }
@@ -77,13 +80,16 @@ impl KnownParts {
         if seen.in_use.is_empty() && !self.targets.contains_key(&scrape.target) {
             return Vec::new();
         }
+
         let known = self.targets.entry(scrape.target.clone()).or_default();
         let known = known.entry(scrape.source.clone()).or_default();
         for (id, part) in seen.listed.iter().filter(|(id, _)| seen.in_use.contains(*id)) {
             known.entry(id.clone()).or_insert_with(|| part.clone());
         }
+
         let kinds: BTreeSet<_> = seen.listed.values().map(|part| &part.kind).collect();
         let collections: BTreeSet<_> = seen.listed.keys().filter_map(|id| collection_of(id)).collect();
+
         // A scrape of other groups omits a whole kind. A partial scrape may still have read the part's collection.
         let was_covered = |id: &str, kind: &String| {
             let is_missed = |path: &str| id.starts_with(path.split('?').next().unwrap_or(path));
@@ -106,9 +112,11 @@ impl KnownParts {
                     }
                 }
             };
+
             let is_missing = is_missing.or(part.is_missing.then_some(true));
             let has_returned = part.is_missing && is_missing == Some(false);
             part.is_missing = is_missing == Some(true);
+
             let labels = [("id", id.clone()), ("name", part.name.clone()), ("part", part.kind.clone())];
             let value = is_missing.map(|is_missing| u8::from(!is_missing).into());
             let metric = Metric::new(PART_PRESENT, value, "", labels);
@@ -133,6 +141,7 @@ impl KnownParts {
                 });
             }
         }
+
         forgotten
     }
 }

@@ -53,6 +53,7 @@ impl Recipients {
             let verifier = x25519::Identity::generate();
             Self::parse(&lines, verifier.to_public(), verifier)
         };
+
         recipients.ok_or_else(|| {
             Error::invalid(
                 format!("reading {path}"),

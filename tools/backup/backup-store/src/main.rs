@@ -250,6 +250,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             return volumes::restore::run(&claims::read_restore(restore)?, keys.read()?, out);
         }
     }
+
     Ok(Answer::Yes)
 }
 
@@ -268,6 +269,7 @@ fn fetch(
         let backup = name::select(store.list(&platform.cluster.name)?, from)?;
         (store.read(&backup, &target.with_file_name("."))?, Some(backup))
     };
+
     let context = format!("decrypting {}", backup.as_ref().map_or(from, |backup| &backup.name));
     let mut content = identities.decrypt(encrypted).invalid(&context)?;
     std::io::copy(&mut content, &mut archive.file()).context(&context)?;

@@ -28,10 +28,12 @@ pub(crate) fn select(backups: Vec<StoredBackup>, wanted: &str) -> Result<StoredB
         Error::invalid(format!("looking for the backup {wanted}"), reason)
             .hint("`backup-store list PLATFORM` prints the names")
     };
+
     // The latest may be that of an empty cluster which was built after the loss.
     if wanted == LATEST && backups.iter().any(|backup| backup.ca != backups[0].ca) {
         return Err(error("the store has several clusters of this name, with different CAs; name a backup"));
     }
+
     backups
         .into_iter()
         .rfind(|backup| wanted == LATEST || backup.name == wanted)

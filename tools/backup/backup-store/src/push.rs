@@ -25,6 +25,7 @@ pub(crate) fn run(platform: &Platform, offsite: &Offsite, store: &Store, out: &m
     if let Store::Directory(path) = store {
         store::require_mount(path, &dir)?;
     }
+
     let (path, metadata) = newest_archive(&dir)?;
     let name = name::of_archive(cluster, &metadata);
     let mut backup = name::parse(&name, 0)
@@ -45,6 +46,7 @@ pub(crate) fn run(platform: &Platform, offsite: &Offsite, store: &Store, out: &m
         files::replace(&marker, name.as_bytes(), &Attributes::mode(0o600)).context("recording the copy")?;
         out.emit(&backup)?;
     }
+
     others.retain(|other| other.ca == backup.ca && other.host == backup.host);
     for old in others.iter().rev().skip(offsite.keep as usize - 1) {
         store.remove(&old.name)?;
@@ -61,6 +63,7 @@ fn newest_archive(dir: &Path) -> Result<(PathBuf, Metadata)> {
     let paths = entries
         .filter(|entry| !entry.file_name().to_string_lossy().starts_with('.'))
         .map(|entry| entry.path());
+
     paths
         .filter_map(|path| {
             archive::backup::read_metadata(File::open(&path).ok()?).ok().map(|metadata| (path, metadata))
@@ -83,9 +86,11 @@ fn encrypt(path: &Path, recipients: &Recipients, temp_dir: &Path) -> Result<(Fil
             .and_then(|_| files::sha256_hex_reader(file.take(end - start)))
             .context(&context)
     };
+
     if hash(archive.snapshot_range.start, archive.snapshot_range.end)? != archive.snapshot_sha256 {
         return Err(Error::invalid(context, "etcd.db does not match its checksum"));
     }
+
     let sha256 = hash(0, u64::MAX)?;
     let encrypted = tempfile::tempfile_in(temp_dir).context(&context)?;
     file.rewind().and_then(|()| recipients.encrypt(file, &encrypted)).context(context)?;

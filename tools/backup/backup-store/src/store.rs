@@ -31,17 +31,20 @@ impl Store {
         let Some((location, login)) = offsite.url.strip_prefix("s3://").zip(login) else {
             return Ok(Self::Directory(offsite.url.clone().into()));
         };
+
         let context = "reading logins.backup";
         let secret_key = read_secret_key(login)?;
         let keys =
             aws::CredentialsProvider::from_keys(login.user.as_deref().unwrap_or_default(), &secret_key);
         let mut http = args.tls.client_options(&args.proxy)?;
         http.connect_timeout = Some(CONNECT_TIMEOUT);
+
         if !args.tls.has_trust()
             && let Some(path) = &login.ca_file
         {
             http.trust = Trust::ca_file(path.as_ref()).context(context)?;
         }
+
         let endpoint = offsite.endpoint.clone();
         let aws = aws::Options {
             endpoint,
@@ -49,6 +52,7 @@ impl Store {
             request_timeout: REQUEST_TIMEOUT,
             ..aws::Options::new(keys, &offsite.region)
         };
+
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let bucket =
             aws::s3::Bucket::new(location, aws::s3::Options { aws, max_attempts: MAX_ATTEMPTS, stop });
@@ -136,6 +140,7 @@ impl Store {
         if root.is_dir() && !directory.try_exists().context(&context)? {
             return Ok(Vec::new());
         }
+
         let entries = list_directory(&directory).context(context)?;
         Ok(entries.into_iter().map(|(name, _)| name).filter(|name| directory.join(name).is_dir()).collect())
     }

@@ -77,6 +77,7 @@ pub(crate) fn desired_state(
     let mut entries: Vec<_> =
         templates.map(|name| desired_object("template", name, json!({"image": image}))).collect();
     entries.extend(groups.iter().map(|name| desired_object("group", name, json!({"image": image}))));
+
     if refresh {
         entries
             .extend(groups.iter().map(|name| desired_object("machines", name, json!({"images": [image]}))));
@@ -97,6 +98,7 @@ impl ObjectServer for Fleet {
             self.templates.insert(reference.to_owned(), versions);
             return Ok(Some(object));
         }
+
         let group = self.group(name)?;
         let version = self.group_version(&group)?;
         if kind == "group" {
@@ -108,6 +110,7 @@ impl ObjectServer for Fleet {
             self.group_templates.insert(reference.to_owned(), version.template_id);
             return Ok(Some(object));
         }
+
         // Until it has ended, a refresh can fail or roll back, even if all machines are new.
         let is_refreshing = self.newest_refresh(name)?.is_some_and(|refresh| refresh.is_running());
         let mut object = instances_object(self.running_images(name)?, version.image());
@@ -127,6 +130,7 @@ impl ObjectServer for Fleet {
             // change by another user.
             return self.is_undo || is_replaced && live["refreshing"].is_null();
         }
+
         // A later version with the same image has settings that undo would lose.
         let is_later_version =
             self.is_undo && desired["version"].is_string() && live["version"] != desired["version"];
@@ -182,6 +186,7 @@ impl ObjectServer for Fleet {
                 let no_image = || Error::invalid(format!("changing {}", change.name), "no image is recorded");
                 let image = object["image"].as_str().ok_or_else(no_image);
                 let restored_version = if self.is_undo { object["version"].as_str() } else { None };
+
                 match prefix {
                     "template/" => self.update_template(name, image?, restored_version)?,
                     "group/" => self.update_group(name, image?, restored_version)?,
@@ -200,6 +205,7 @@ impl ObjectServer for Fleet {
                 }
             }
         }
+
         Ok(refused_changes)
     }
 }

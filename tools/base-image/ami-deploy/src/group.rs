@@ -133,6 +133,7 @@ fn with_version(mut policy: Value, number: &str) -> Value {
             fields.remove("LaunchTemplateName");
         }
     };
+
     let launch_template = &mut policy["LaunchTemplate"];
     set_version(&mut launch_template["LaunchTemplateSpecification"]);
     let overrides = launch_template.get_mut("Overrides").and_then(Value::as_array_mut).into_iter().flatten();
@@ -145,6 +146,7 @@ fn parse_group(response: &Value, context: &str) -> cli::Result<Group> {
     let groups: Vec<AutoScalingGroup> =
         aws::parse_optional_field(DESCRIBE_GROUPS, response, "AutoScalingGroups").context(context)?;
     let mut group = groups.into_iter().next().ok_or_else(|| Error::invalid(context, "none found"))?;
+
     // Replaced instances stay in the list while their lifecycle hooks run.
     group.instances.retain(|instance| !instance.lifecycle_state.starts_with("Terminat"));
     let policy = group.mixed_instances_policy;
@@ -156,6 +158,7 @@ fn parse_group(response: &Value, context: &str) -> cli::Result<Group> {
         let hint = "move it to a launch template first: a launch configuration cannot be changed";
         return Err(Error::invalid(context, "it has no launch template").hint(hint));
     };
+
     let mut override_templates = overrides.iter().flat_map(|entry| &entry.launch_template_specification);
     if let Some(other) = override_templates.find(|other| other.id != template.id) {
         let name = other.name.as_ref().unwrap_or(&other.id);
@@ -163,6 +166,7 @@ fn parse_group(response: &Value, context: &str) -> cli::Result<Group> {
         let hint = "two templates have two images: give each a group of its own";
         return Err(Error::invalid(context, reason).hint(hint));
     }
+
     Ok(Group {
         policy,
         template,
@@ -205,6 +209,7 @@ impl Fleet {
         if instance_ids.is_empty() {
             return Ok(counts_by_image);
         }
+
         let request = json!({"InstanceId": instance_ids});
         let reservations = self.ec2.call_paginated("DescribeInstances", &request, "reservationSet");
         let reservations: Vec<Reservation> =
@@ -230,6 +235,7 @@ impl Fleet {
     ) -> cli::Result<()> {
         let context = format!("changing the group {name}");
         let group = self.group(name)?;
+
         // `$Latest` does not follow the default: after an undo, the latest version still has the new image.
         if group.version() == "$Latest" {
             let latest_version = self.group_version(&group)?;
@@ -240,6 +246,7 @@ impl Fleet {
         if !group.is_pinned() {
             return Ok(());
         }
+
         let version_number = match restored_version {
             Some(version_number) => version_number.to_owned(),
             None => self.template_version(TemplateRef::Id(&group.template.id), "$Default")?.number,
@@ -252,6 +259,7 @@ impl Fleet {
                     json!({"LaunchTemplateId": group.template.id, "Version": version_number});
             }
         }
+
         self.autoscaling.call("UpdateAutoScalingGroup", &request).context(context).map(drop)
     }
 }

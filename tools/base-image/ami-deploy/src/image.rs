@@ -75,16 +75,19 @@ pub(crate) fn validate(
     if image.architecture.is_none() {
         cli::warn(format!("{image_id}: architecture unknown"));
     }
+
     for name in templates {
         let version = fleet.default_version(name)?;
         let old_image =
             if version.image().starts_with("ami-") { describe_image(fleet, version.image())? } else { None };
         findings.extend(check_disks(name, &version.data, &image, old_image.as_ref()));
         findings.extend(old_image.as_ref().and_then(|old_image| check_platform(name, &image, old_image)));
+
         let instance_type = match version.data["instanceType"].as_str() {
             Some(type_name) => InstanceType::describe(fleet, type_name)?,
             None => None,
         };
+
         match (instance_type, old_image.and_then(|old_image| old_image.architecture), &image.architecture) {
             (Some(instance_type), ..) => findings.extend(instance_type.check(&image, name)),
             (None, None, Some(_)) => cli::warn(format!("{name}: architecture of its machines unknown")),
@@ -94,6 +97,7 @@ pub(crate) fn validate(
             _ => {}
         }
     }
+
     for name in groups {
         for type_name in fleet.group(name)?.instance_types() {
             findings.extend(
@@ -113,6 +117,7 @@ fn check_disks(name: &str, template_data: &Value, image: &Image, old_image: Opti
                 .with_current(format!("{device}: {actual_gib} GiB"))
                 .with_expected(format!("{required_gib} GiB"))
         });
+
     let orphaned_root = orphaned_root_device(template_data, image, old_image).map(|(old_root, new_root)| {
         ROOT_DEVICE_RULE.pass_if(name, false).with_current(old_root).with_expected(new_root)
     });
@@ -141,6 +146,7 @@ fn check_availability(image_id: &str, image: &Image, now: &str) -> Vec<Finding> 
         findings
             .push(USABLE_RULE.finding(image_id, Status::Fail).with_current(state).with_expected("available"));
     }
+
     // Both timestamps are RFC 3339 in UTC, so they can be compared as strings.
     if let Some(deprecated_at) =
         image.deprecation_time.as_deref().filter(|deprecated_at| *deprecated_at <= now)

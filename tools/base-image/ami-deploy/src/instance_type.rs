@@ -54,6 +54,7 @@ impl InstanceType {
                 .filter(|needed| !supported.is_empty() && !supported.iter().any(|one| one == needed))?;
             Some(rule.pass_if(target, false).with_current(needed).with_expected(supported.join(" or ")))
         };
+
         let boot_mode = image.boot_mode.as_deref().filter(|mode| *mode != "uefi-preferred");
         let lacks_ena =
             self.network_info.ena_support == "required" && image.ena_support.as_deref() == Some("false");

@@ -177,6 +177,7 @@ impl DeployArgs {
     fn check_owners(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
         const OWNER_RULE: Rule = Rule::new(TOOL, "owner", Severity::High, "another tool manages it")
             .fix("change the image there, or use --adopt");
+
         let mut findings = Vec::new();
         for name in &self.template {
             if fleet.default_version(name)?.image() != self.image {
@@ -187,6 +188,7 @@ impl DeployArgs {
                 );
             }
         }
+
         for name in &self.group {
             let group = fleet.group(name)?;
             if group.is_pinned()
@@ -209,6 +211,7 @@ impl DeployArgs {
             "it would lose settings that the default version lacks",
         )
         .fix("make the group's version the default of the template first");
+
         let default_versions =
             self.template.iter().map(|name| fleet.default_version(name)).collect::<cli::Result<Vec<_>>>()?;
         let mut findings = Vec::new();
@@ -222,6 +225,7 @@ impl DeployArgs {
                 return Err(Error::invalid(format!("looking at the group {name}"), reason)
                     .hint(format!("--template {template_name}")));
             };
+
             if self.refresh
                 && group.blocking_instances > 0
                 && fleet.instances_by_image(name)?.keys().any(|image| *image != self.image)
@@ -234,6 +238,7 @@ impl DeployArgs {
                     "release them, or the refresh waits for an hour and fails",
                 );
             }
+
             let version = fleet.group_version(&group)?;
             let lost_settings = version.settings_changed_since(default_version);
             if !lost_settings.is_empty()
@@ -248,6 +253,7 @@ impl DeployArgs {
                 findings.push(GROUP_SETTINGS_RULE.pass_if(name, false).with_current(difference));
             }
         }
+
         Ok(findings)
     }
 }
@@ -261,6 +267,7 @@ fn status(deploy: &DeployArgs, out: &mut Out) -> cli::Result {
         "machines run another image, or their refresh has not ended",
     )
     .fix("replace them with ami-deploy apply --refresh");
+
     let mut fleet = deploy.connection.connect(false)?;
     let config_result = objects::check(
         TOOL,
@@ -268,6 +275,7 @@ fn status(deploy: &DeployArgs, out: &mut Out) -> cli::Result {
         &desired_state(&deploy.image, &deploy.template, &deploy.group, false),
         out,
     )?;
+
     let mut findings: Vec<Finding> = Vec::new();
     for name in &deploy.group {
         let refresh = fleet.newest_refresh(name)?;
@@ -282,6 +290,7 @@ fn status(deploy: &DeployArgs, out: &mut Out) -> cli::Result {
             .with_current(format!("{updated_count} of {instance_count} run {}{refresh}", deploy.image));
         findings.push(finding);
     }
+
     let instances_result = out.emit_findings(findings)?;
     Ok(if config_result == Answer::Yes { instances_result } else { config_result })
 }

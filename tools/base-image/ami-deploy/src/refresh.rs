@@ -72,6 +72,7 @@ impl Fleet {
             if !refresh.is_running() {
                 return Ok(Some(refresh));
             }
+
             cli::verbose(format!("{name}: {refresh}"));
             let interval = POLL_INTERVALS.0.saturating_mul(attempt).min(POLL_INTERVALS.1);
             if !self.autoscaling.wait(interval) {
@@ -84,6 +85,7 @@ impl Fleet {
                 .hint(hint));
             }
         }
+
         Ok(None)
     }
 
@@ -104,6 +106,7 @@ impl Fleet {
                     .and_then(|refresh| refresh.failure(name)));
             }
         }
+
         request["Preferences"] = json!({"SkipMatching": true});
         self.autoscaling.call_once("StartInstanceRefresh", &request).context(&context)?;
         Ok(self.wait_for_refresh(name)?.and_then(|refresh| refresh.failure(name)))

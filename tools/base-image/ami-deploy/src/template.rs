@@ -53,6 +53,7 @@ impl LaunchTemplateVersion {
         if self.number.parse::<u64>().ok() <= default.number.parse::<u64>().ok() {
             return Vec::new();
         }
+
         let newer_settings = without_image(&self.data);
         let older_settings = without_image(&default.data);
         let names: BTreeSet<_> = newer_settings.keys().chain(older_settings.keys()).collect();
@@ -155,11 +156,13 @@ impl Fleet {
         context: &str,
     ) -> cli::Result<String> {
         const OPERATION: &str = "CreateLaunchTemplateVersion";
+
         let mut template_data = json!({"ImageId": image});
         if disks(&source.data["blockDeviceMappingSet"]).any(|disk| disk["ebs"]["snapshotId"].is_string()) {
             template_data["BlockDeviceMapping"] =
                 mappings_for_request(&source.data, describe_image(self, image)?.as_ref());
         }
+
         let request = json!({
             "LaunchTemplateId": source.template_id,
             "SourceVersion": source.number,

@@ -55,6 +55,7 @@ impl Checker<'_> {
             let suffix = self.platform.map_or_default(|platform| format!(" for {platform}"));
             return Err(oci::Error::Unreadable(format!("it has no image{suffix}")).into());
         }
+
         Ok(CheckedImage { name, records })
     }
 
@@ -74,6 +75,7 @@ impl Checker<'_> {
             rebuild_rank: None,
             error: None,
         };
+
         let annotated_base =
             image.manifest.as_ref().and_then(|manifest| manifest.annotations.get(BASE_NAME_KEY));
         let annotated_base = annotated_base.filter(|name| !name.is_empty());
@@ -85,11 +87,13 @@ impl Checker<'_> {
             }
             return Ok(record);
         };
+
         let Some(source) = self.fetch_base(&location)? else {
             record.why = "the base no longer exists".into();
             return Ok(record);
         };
         record.current_digest = Some(source.root.digest.to_string());
+
         let image_layers = Layers::from(image);
         let current_base = match select_base_image(&image_layers, &source, &platform) {
             Ok(current_base) => current_base,
@@ -99,6 +103,7 @@ impl Checker<'_> {
             }
             Err(error) => return Err(error.into()),
         };
+
         let used_base = match (registry::parse_reference(&location), &declared_base.digest) {
             (Some(reference), Some(digest)) => {
                 self.fetch_used_base(&image_layers, &reference.with_digest(digest.clone()), &platform)?
@@ -108,9 +113,11 @@ impl Checker<'_> {
         let used_layers = used_base.as_ref().map(Layers::from);
         (record.state, record.why) =
             layers::classify(&image_layers, &(&current_base).into(), used_layers.as_ref());
+
         if record.state == BaseState::Current && self.base.is_none() && annotated_base.is_none() {
             record.why.push_str("; a label names it, which may be inherited from an image in between");
         }
+
         if record.state == BaseState::Stale {
             let used_at = used_base
                 .as_ref()
@@ -123,6 +130,7 @@ impl Checker<'_> {
                 record.why = "its base is newer than the current one: a rebuild would go back".into();
             }
         }
+
         if record.state == BaseState::Stale {
             record.behind_days =
                 days_between(created_at(used_base.as_ref().unwrap_or(image)), created_at(&current_base));
@@ -134,6 +142,7 @@ impl Checker<'_> {
             record.updates =
                 Some(updates(&scan_packages(image)?.packages, &scan_packages(&current_base)?.packages));
         }
+
         Ok(record)
     }
 
@@ -158,6 +167,7 @@ impl Checker<'_> {
                 missing_reason: "",
             };
         }
+
         let no_base = |name: Option<&String>, missing_reason| DeclaredBase {
             location: None,
             name: name.cloned(),
@@ -167,12 +177,14 @@ impl Checker<'_> {
         let Some(name) = metadata(BASE_NAME_KEY) else {
             return no_base(None, "the image does not record its base: give it with --base");
         };
+
         if name == SCRATCH {
             return no_base(
                 Some(name),
                 "its label says scratch, which may be inherited: give the base with --base",
             );
         }
+
         let Ok(reference) = name.parse::<Reference>() else {
             return no_base(Some(name), "its recorded base is in no registry: give another with --base");
         };
@@ -182,6 +194,7 @@ impl Checker<'_> {
                 "its recorded base is a digest, which never changes: give a tag with --base",
             );
         }
+
         let tag_reference = Reference { digest: None, ..reference.clone() };
         let name = Some(tag_reference.to_string());
         DeclaredBase {
@@ -198,6 +211,7 @@ impl Checker<'_> {
         if let Some(cached_source) = self.base_cache.get(&cache_key) {
             return Ok(cached_source.clone());
         }
+
         let source = match registry::parse_reference(location) {
             Some(reference) => self
                 .registries
@@ -229,6 +243,7 @@ fn select_base_image(image_layers: &Layers, source: &ImageSource, platform: &Pla
     if image_layers.is_built_on(&(&first_image).into()) || !source.root.is_index() {
         return Ok(first_image);
     }
+
     let manifests = Index::parse(&source.read_document(&source.root)?)?.manifests.into_iter();
     let matching_manifests = manifests
         .filter(|manifest| manifest.platform.as_ref().is_some_and(|candidate| candidate.satisfies(platform)));

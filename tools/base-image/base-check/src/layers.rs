@@ -57,6 +57,7 @@ pub(crate) fn classify(image: &Layers, current: &Layers, used: Option<&Layers>) 
     if used.is_some_and(|used| image.is_built_on(used)) {
         return (BaseState::Stale, "its lowest layers are those of an earlier base".to_owned());
     }
+
     if used.is_none() && image.has_same_steps_as(current) {
         return (
             BaseState::Stale,
@@ -64,6 +65,7 @@ pub(crate) fn classify(image: &Layers, current: &Layers, used: Option<&Layers>) 
                 .to_owned(),
         );
     }
+
     let reason = "its lowest layers are not from the base: it may be squashed, or built on another image";
     (BaseState::Unknown, reason.to_owned())
 }

@@ -90,6 +90,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         cache_dir: args.cache.as_deref(),
         base_cache: HashMap::new(),
     };
+
     let mut checked_images = Vec::new();
     let mut errors = Vec::new();
     for location in &args.images {
@@ -105,6 +106,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
         }
     }
+
     let records: Vec<_> =
         rank_for_rebuild(checked_images).into_iter().flat_map(|image| image.records).collect();
     for record in &records {
@@ -117,6 +119,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         errors.iter().for_each(warn_about);
         return Err(error);
     }
+
     errors.iter().for_each(warn_about);
     Ok(Answer::from(records.iter().all(|record| record.state == BaseState::Current)))
 }

@@ -30,10 +30,12 @@ pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImag
         if images[base].state() != BaseState::Stale {
             continue;
         }
+
         let reason = format!(
             "{} is outdated itself: rebuild that first",
             images[base].name.as_deref().unwrap_or("its base")
         );
+
         for image in dependent_indexes {
             let current_records =
                 images[*image].records.iter_mut().filter(|record| record.state == BaseState::Current);
@@ -42,6 +44,7 @@ pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImag
             }
         }
     }
+
     let sort_key = |(index, image): (usize, &CheckedImage)| {
         let max_of = |count: fn(&Base) -> usize| image.records.iter().map(count).max().unwrap_or_default();
         let update_count = max_of(|record| record.updates.as_ref().map_or(0, Vec::len));
@@ -53,9 +56,11 @@ pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImag
             usize::MAX - behind_days,
         )
     };
+
     let sort_keys: Vec<_> = images.iter().enumerate().map(sort_key).collect();
     let mut sorted_images: Vec<_> = sort_keys.into_iter().zip(images).collect();
     sorted_images.sort_by_key(|(key, _)| *key);
+
     let ranks = (1..).zip(&mut sorted_images).take_while(|(_, (key, _))| key.0 == BaseState::Stale);
     for (rank, (_, image)) in ranks {
         let stale_records = image.records.iter_mut().filter(|record| record.state == BaseState::Stale);
@@ -114,6 +119,7 @@ mod tests {
             image("java", "debian", BaseState::Stale, 3),
             image("other", "debian", BaseState::Stale, 100),
         ];
+
         let sorted_images = rank_for_rebuild(images);
         let ranks: Vec<_> = sorted_images
             .iter()

@@ -38,6 +38,7 @@ fn unique_versions(packages: &[Package]) -> BTreeMap<(PackageType, &str), &str> 
             versions.push(&package.version);
         }
     }
+
     by_package
         .into_iter()
         .filter_map(|(name, versions)| Some((name, *versions.first().filter(|_| versions.len() == 1)?)))

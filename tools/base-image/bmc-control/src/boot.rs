@@ -54,6 +54,7 @@ impl<'a> Boot<'a> {
         for drive in self.media.inserted(None) {
             media::eject(server, drive)?;
         }
+
         self.media.insert(server, self.image)?;
 
         *stage = Stage::BootDevice;
@@ -92,6 +93,7 @@ impl<'a> Boot<'a> {
         if stage >= Stage::BootDevice {
             restore_part(server, "boot device", |server| self.device.restore(server));
         }
+
         restore_part(server, "virtual CD", |server| self.media.restore(server));
         if stage == Stage::Power && !was_off {
             restore_part(server, "power", |server| self.restore_power_on(server));

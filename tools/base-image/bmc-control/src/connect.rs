@@ -76,6 +76,7 @@ pub(crate) fn with_controller<T>(
         .or(shared.user)
         .zip(bmc.password.clone().or(shared.password))
         .ok_or_else(no_login)?;
+
     let password =
         cli::read_secret(&password.parse().map_err(|reason: String| Error::invalid(name, reason))?)?;
     let address = bmc.address.to_string();
@@ -99,6 +100,7 @@ pub(crate) fn with_controller<T>(
             scope,
         });
     }
+
     let trust = match (&bmc.fingerprint, bmc.ca_file.as_ref().or(shared.ca_file.as_ref())) {
         (Some(fingerprint), _) => Trust::Fingerprints(vec![fingerprint.parse().invalid(name)?]),
         (None, Some(path)) => Trust::ca_file(path.as_ref()).context(name)?,

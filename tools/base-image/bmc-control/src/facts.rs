@@ -17,6 +17,7 @@ pub(crate) fn describe(server: &Server) -> Machine {
             .inspect_err(|error| cli::warn(format!("{name} is not listed: {error}")))
             .unwrap_or_default()
     };
+
     let disk = |drive: Value| MachineDisk {
         name: text(&drive["Id"]).unwrap_or_default(),
         model: text(&drive["Model"]),
@@ -25,6 +26,7 @@ pub(crate) fn describe(server: &Server) -> Machine {
         size_bytes: drive["CapacityBytes"].as_u64(),
         content: None,
     };
+
     let interface = |port: &Value| MachineInterface {
         name: text(&port["Id"]).unwrap_or_default(),
         mac: text(&port["PermanentMACAddress"])
@@ -33,6 +35,7 @@ pub(crate) fn describe(server: &Server) -> Machine {
             .to_lowercase(),
         is_up: port["LinkStatus"].as_str().map(|status| status == "LinkUp"),
     };
+
     Machine {
         description: [&system.manufacturer, &system.model, &system.serial_number]
             .into_iter()

@@ -177,6 +177,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         .as_ref()
         .map(|name| platform.host(name).ok_or_else(|| invalid(&format!("no host is called {name}"))))
         .transpose()?;
+
     if args.action == Action::Pin {
         let Input::File(path) = &args.file else { return Err(invalid("pin needs the document as a file")) };
         let hosts = platform
@@ -185,6 +186,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             .filter(|other| host.map_or(other.bmc.is_some(), |host| host.name == other.name));
         return pin::run(platform, &hosts.collect::<Vec<_>>(), path, is_plan, context, out);
     }
+
     let host = host.ok_or_else(|| invalid("no host given").hint("add --host NAME"))?;
     if args.reboot.as_ref().is_some_and(|name| *name != host.name) {
         return Err(invalid("--reboot and --host name different hosts"));
@@ -192,6 +194,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if args.image.as_ref().is_some_and(|url| !url.contains("://") || url.contains(['?', '=', ' '])) {
         return Err(invalid("expected a URL without a query, such as http://files.lan/w1.iso"));
     }
+
     connect::with_controller(platform, host, context, |mut controller| {
         let reported = controller.uuids()?;
         let Some(index) = reported.iter().position(|uuid| host.has_uuid(uuid)) else {
@@ -231,6 +234,7 @@ fn control(
             .hint("use kind: redfish, or attach the image by hand"));
         }
     };
+
     let media = Media::find(server)?;
 
     if args.action == Action::Boot
@@ -269,6 +273,7 @@ fn boot(server: &Server, media: &Media, image: &str, is_off: bool, changes: &mut
     for drive in media.inserted(None) {
         changes.print("media", &ejection_diff(drive))?;
     }
+
     changes.print("media", &format!("+{image}"))?;
     changes.print("boot", "+cd, once")?;
     if !is_off {

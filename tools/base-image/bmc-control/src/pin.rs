@@ -45,6 +45,7 @@ fn with_uuids(text: &str, machines: &[Machine]) -> Option<String> {
     else {
         return None;
     };
+
     for Machine { host, uuid, .. } in machines {
         let entry = hosts.iter().find(|entry| matches!(entry.get("name").map(|name| &name.value), Some(Value::Scalar(name, _)) if name == host))?;
         let (key, name) = entry.entry("name")?;
@@ -69,6 +70,7 @@ pub(crate) fn run(
     if hosts.is_empty() {
         return Err(Error::invalid("reading the platform document", "no host has the key bmc"));
     }
+
     let mut machines = Vec::new();
     let mut findings = Vec::new();
     let mut failure = None;
@@ -86,11 +88,13 @@ pub(crate) fn run(
             }
         }
     }
+
     if !machines.is_empty() {
         let text = Input::File(document.into()).read_text(platform::MAX_BYTES)?;
         let edited = with_uuids(&text, &machines).ok_or_else(|| {
             Error::invalid(&writing, "its hosts are not a plain list").hint("add each uuid by hand")
         })?;
+
         // Two hosts may lead to one machine.
         platform::parse(&edited)
             .map_err(|problems| Error::invalid_all(&writing, problems).hint("correct bmc.address"))?;
@@ -99,6 +103,7 @@ pub(crate) fn run(
             files::replace(&file, edited.as_bytes(), &files::Attributes::from_path(&file).context(&writing)?)
                 .context(&writing)?;
         }
+
         for Machine { host, uuid, .. } in &machines {
             out.emit(&Change {
                 target: host.clone(),
@@ -110,6 +115,7 @@ pub(crate) fn run(
             })?;
         }
     }
+
     let answer = out.emit_findings(findings)?;
     failure.map_or(Ok(if is_plan && !machines.is_empty() { Answer::No } else { answer }), Err)
 }

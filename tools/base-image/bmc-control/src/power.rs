@@ -62,6 +62,7 @@ impl Switch {
             }
             server.scope.pause("it still refuses to switch")?;
         }
+
         server.scope.wait_until("its power has not changed", || Ok(state(server)? == self.goal))
     }
 }

@@ -163,6 +163,7 @@ impl<'a> Server<'a> {
                 }
                 _ => return Ok(Err(Refusal::from_reply(reply))),
             }
+
             self.scope.pause("its task has not ended")?;
         }
     }

@@ -43,12 +43,14 @@ pub(crate) fn provide(site: &Site, system: &System, host: &Host, install: &Insta
         system_sha256: system.sha256.clone(),
         settings_sha256: settings::digest(&own_files),
     };
+
     if let Some(earlier) = &earlier {
         let path = Path::new(&earlier.path);
         if path.exists() && path.parent() == Some(&directory) && record(path) == *earlier {
             return Ok(earlier.clone());
         }
     }
+
     let id = uuid::Uuid::new_v4().simple().to_string();
     let path = directory.join(format!("{}-{id}.iso", host.name));
     let label = format!("BAREPLANE_{:.8}", id.to_uppercase());
@@ -59,6 +61,7 @@ pub(crate) fn provide(site: &Site, system: &System, host: &Host, install: &Insta
         "set timeout=0\nmenuentry 'Live system of {}' {{\n  linux /vmlinuz boot=bareplane-live bareplane.label={label} noresume systemd.gpt_auto=0 console=ttyS0,115200 console=tty0 quiet\n  initrd /initrd /live.cpio\n}}\n",
         host.name
     );
+
     // host-install copies what is below `settings`.
     let mut contents: Vec<_> = own_files
         .iter()
@@ -80,6 +83,7 @@ pub(crate) fn provide(site: &Site, system: &System, host: &Host, install: &Insta
         ]
         .map(|(name, content)| (name.to_owned(), content.to_owned())),
     );
+
     write_files(work.path(), contents).and_then(|()| fs::create_dir_all(&directory)).context(&context)?;
     let key = run(
         Command::new("sh")
@@ -88,6 +92,7 @@ pub(crate) fn provide(site: &Site, system: &System, host: &Host, install: &Insta
             .current_dir(work.path()),
         b"",
     )?;
+
     fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).context(&context)?;
     site.save(
         host,

@@ -95,6 +95,7 @@ fn require(programs: &str) -> cli::Result<()> {
     if names.is_empty() {
         return Ok(());
     }
+
     Err(Error::invalid("building the image", format!("not in the PATH: {}", names.join(" ")))
         .hint(format!("install {}", packages.join(" "))))
 }
@@ -111,9 +112,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let reason = format!("{} has another user or port than defaults.ssh, which the image has", host.name);
         return Err(Error::invalid("reading the platform document", reason));
     }
+
     host_setup::network::check(site, hosts.iter().map(|(host, _)| *host))?;
     require("ssh-keygen=openssh-client mksquashfs=squashfs-tools cpio xorriso")?;
     std::fs::create_dir_all(&site.directory).context(format!("creating {}", site.directory.display()))?;
+
     let _lock = files::Lock::acquire(&site.directory.join("lock")).context("waiting for another build")?;
     let mut steps = StepReporter::new(out);
     let system = match system::current(site, &settings).filter(|_| !args.rebuild) {
@@ -123,6 +126,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             None => return Ok(Answer::No),
         },
     };
+
     if !system.passes_scan(args.policy.as_deref(), args.db.as_deref(), &mut steps)? {
         return Ok(Answer::No);
     }

@@ -41,6 +41,7 @@ impl Settings {
                 .hint("add defaults: {ssh: {user: root}}, or another user with sudo: true")
         };
         let user = ssh.user.clone().ok_or_else(no_user)?;
+
         let keys =
             cli::Input::File(image.authorized_keys.clone().into()).read_text(1 << 20)?.replace('\r', "");
         if keys.contains("PRIVATE KEY")
@@ -49,6 +50,7 @@ impl Settings {
             return Err(Error::invalid(context, "expected only public keys of ssh")
                 .hint("name a file such as id_ed25519.pub"));
         }
+
         let mirror = image.mirror.as_deref().unwrap_or("http://deb.debian.org/debian");
         let security = image.security_mirror.as_deref().unwrap_or("http://deb.debian.org/debian-security");
         Ok(Self {
@@ -113,6 +115,7 @@ fn install_debian(settings: &Settings, tree: &Path) -> Result<()> {
         "--customize-hook",
         CUSTOMIZE,
     ]);
+
     command.arg(SUITE).arg(tree).args(&settings.sources);
     command.envs([
         ("LOGIN_USER", &settings.user),
@@ -132,17 +135,20 @@ pub(crate) fn build(
     crate::require(
         "mmdebstrap mkfs.vfat=dosfstools mcopy=mtools node-prep=bareplane-cluster img-sbom=bareplane-images os-audit=bareplane-base-image os-harden=bareplane-base-image",
     )?;
+
     let work = site.directory.join("system.new");
     let directory = site.directory.join("system");
     let tree = work.join("tree");
     let audit_report = work.join("audit.ndjson");
     let context = format!("writing {}", work.display());
+
     // A build that was killed may have left /dev and /proc mounted there.
     run(Command::new("rm").args(["-rf", "--one-file-system", "--"]).arg(&work), b"")?;
     fs::create_dir(&work).context(&context)?;
     if fs::metadata(&work).context(&context)?.uid() != 0 {
         return Err(Error::invalid("building the system", "this needs root").hint("run host-image with sudo"));
     }
+
     cli::info("installing Debian, which takes a few minutes");
     install_debian(settings, &tree)?;
     steps.done("debian")?;
@@ -156,6 +162,7 @@ pub(crate) fn build(
             .arg(document),
         b"",
     )?;
+
     let audit = || {
         let mut command = Command::new("os-audit");
         command
@@ -164,6 +171,7 @@ pub(crate) fn build(
             .args(settings.skipped_rules.iter().flat_map(|rule| ["--skip", rule]));
         command
     };
+
     passes(audit().stderr(Stdio::null()), &audit_report)?;
     run(Command::new("os-harden").args(["apply", "--root"]).arg(&tree).arg(&audit_report), b"")?;
     if !passes(&mut audit(), &audit_report)? {
@@ -172,11 +180,13 @@ pub(crate) fn build(
         steps.out.emit_findings(findings.filter(Finding::is_failing))?;
         return steps.failed("audit", "audit").map(|()| None);
     }
+
     steps.done("audit")?;
 
     let packages = run(Command::new("img-sbom").arg(format!("tree:{}", tree.display())), b"")?;
     fs::write(work.join("packages.ndjson"), packages).context(&context)?;
     run(Command::new("sh").args(["-c", PACK]).current_dir(&work), b"")?;
+
     let sha256 =
         fs::File::open(work.join("root.squashfs")).and_then(files::sha256_hex_reader).context(&context)?;
     fs::write(work.join("digests"), format!("{} {sha256}\n", settings.digest())).context(&context)?;
@@ -197,11 +207,13 @@ impl System {
             cli::info("the system is not scanned for vulnerabilities; --policy does that");
             return Ok(true);
         };
+
         let (mut scan, report) = (Command::new("img-scan"), self.directory.join("scan.ndjson"));
         scan.arg("--sbom")
             .arg(self.directory.join("packages.ndjson"))
             .args(database.iter().flat_map(|path| ["--db".as_ref(), *path]));
         passes(&mut scan, &report)?;
+
         let has_passed = passes(
             Command::new("scan-gate").arg("--").args([policy, &report]),
             &self.directory.join("gate.ndjson"),

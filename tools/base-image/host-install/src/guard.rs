@@ -31,6 +31,7 @@ fn check_uuid(host: &Host, reported: &str) -> Option<Finding> {
     if host.has_uuid(reported) {
         return None;
     }
+
     let (why, fix) = match &host.uuid {
         Some(_) => (
             "another machine has this host's address",
@@ -55,6 +56,7 @@ fn choose_disk<'a>(request: &Request, survey: &'a Survey, name: &String) -> Resu
         };
         return refuse("disk", format!("{} disks have the serial number or WWN {name}", matches.len()), fix);
     };
+
     let is_second_path = |other: &&Device| {
         survey
             .probes
@@ -62,6 +64,7 @@ fn choose_disk<'a>(request: &Request, survey: &'a Survey, name: &String) -> Resu
             .zip(survey.probes.get(&disk.path))
             .is_some_and(|(one, two)| one.identity == two.identity)
     };
+
     let content = survey.content(disk);
     let is_ours = disk.table_id.as_ref().is_some_and(|id| request.own_tables.contains(id));
     match () {
@@ -99,6 +102,7 @@ pub(crate) fn check<'a>(request: &Request, survey: &'a Survey) -> (Vec<&'a Devic
     if let Some(finding) = check_uuid(host, &survey.uuid) {
         return (Vec::new(), vec![finding]);
     }
+
     let mut disks = Vec::<&Device>::new();
     let mut findings = Vec::new();
     if !survey.is_uefi {
@@ -109,6 +113,7 @@ pub(crate) fn check<'a>(request: &Request, survey: &'a Survey) -> (Vec<&'a Devic
             "change the boot mode in its firmware",
         ));
     }
+
     if survey.settings_sha256 != request.settings_sha256 {
         findings.push(refusal(
             host,
@@ -117,6 +122,7 @@ pub(crate) fn check<'a>(request: &Request, survey: &'a Survey) -> (Vec<&'a Devic
             "run host-image, and boot the new image",
         ));
     }
+
     for mac in &install.macs {
         match survey.interfaces().find(|interface| interface.mac == *mac) {
             None => findings.push(refusal(
@@ -132,6 +138,7 @@ pub(crate) fn check<'a>(request: &Request, survey: &'a Survey) -> (Vec<&'a Devic
             }),
         }
     }
+
     if install.disks.is_empty() {
         findings.push(refusal(
             host,
@@ -140,6 +147,7 @@ pub(crate) fn check<'a>(request: &Request, survey: &'a Survey) -> (Vec<&'a Devic
             "put a serial number or WWN of the record `machine` into install.disks; two make a mirror",
         ));
     }
+
     for name in &install.disks {
         match choose_disk(request, survey, name) {
             Ok(disk) if disks.iter().any(|other| other.path == disk.path) => findings.push(refusal(
@@ -152,6 +160,7 @@ pub(crate) fn check<'a>(request: &Request, survey: &'a Survey) -> (Vec<&'a Devic
             Err(finding) => findings.push(*finding),
         }
     }
+
     (disks, findings)
 }
 
@@ -189,6 +198,7 @@ mod tests {
             "probes": {"a": {"identity": "a", "is_blank": true}, "b": {"identity": "b", "is_blank": true}},
             "links": [{"ifname": "e", "address": "02:00", "permaddr": "52:54", "parentbus": "pci", "flags": ["UP", "LOWER_UP"]}]});
         edit(&mut facts);
+
         let platform =
             platform::parse(include_str!("../../../../tests/fixtures/examples/platform.yaml")).unwrap();
         let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect::<Vec<_>>();
@@ -205,6 +215,7 @@ mod tests {
             },
             &survey,
         );
+
         let refusals: Vec<_> =
             findings.iter().filter(|finding| finding.is_failing()).map(|finding| &*finding.check).collect();
         if refusals.is_empty() {
@@ -260,6 +271,7 @@ mod tests {
             let refusal = |erase| verdict(&["A", "B"], erase, first_disk(key, value.clone())) == "data";
             assert_eq!([refusal(&[]), refusal(&["B"]), refusal(&["A"])], [true, true, false], "{key}");
         }
+
         let with_table = |id: &str| {
             verdict(&["A"], &[], |facts| {
                 facts["probes"]["a"]["is_blank"] = json!(false);

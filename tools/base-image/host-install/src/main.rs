@@ -102,6 +102,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             format!("{name} is not in install.disks of {}", host.name),
         ));
     }
+
     let settings_sha256 = &settings::digest(&settings::render(site, host, install)?);
     let image = site.image(host)?;
     let _lock = (image.is_some() && !is_plan)
@@ -110,6 +111,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         .context("waiting for another installation")?;
     let live = Login::new(site, host, System::Live)?;
     let installed = Login::new(site, host, System::Installed)?;
+
     let earlier = site.installation(host)?;
     let installer = Installer { site, host, live, installed, timeout: *args.timeout };
     let survey = if image.is_some() { Survey::of_live_system(&installer.live)? } else { None };
@@ -139,6 +141,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             installer.boot(installation.clone(), survey.as_ref(), out)
         };
     }
+
     let Some((survey, image)) = survey.zip(image) else {
         let silent = || {
             Error::unavailable(
@@ -161,6 +164,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if !args.erase.is_empty() {
         findings.extend(membership::check(site, host)?);
     }
+
     if out.emit_findings(findings)? != Answer::Yes {
         return Ok(Answer::No);
     }
@@ -170,6 +174,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if is_plan {
         return Ok(Answer::No);
     }
+
     let installation = installer.write(&survey, &disks, &image, out)?;
     installer.boot(installation, Some(&survey), out)
 }

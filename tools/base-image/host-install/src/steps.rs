@@ -35,6 +35,7 @@ impl Installer<'_> {
     ) -> Result<Installation> {
         let mut steps = StepReporter::new(out);
         let earlier = self.site.installation(self.host)?;
+
         // A disk of an interrupted run keeps its ID, so that it stays ours if this one is interrupted too.
         let table_id = |disk: &&Device| {
             let own = disk.table_id.clone().filter(|id| {
@@ -44,6 +45,7 @@ impl Installer<'_> {
             });
             own.unwrap_or_else(|| uuid::Uuid::new_v4().to_string())
         };
+
         let mut installation = Installation {
             version: 1,
             phase: Phase::Writing,
@@ -51,6 +53,7 @@ impl Installer<'_> {
             host_key: String::new(),
         };
         self.record(&installation)?;
+
         let mut arguments = vec![&*survey.boot_id, &image.system_sha256];
         for (disk, id) in disks.iter().zip(&installation.table_ids) {
             arguments.extend([
@@ -59,6 +62,7 @@ impl Installer<'_> {
                 id,
             ]);
         }
+
         cli::info(format!("{}: writing the system", self.host.name));
         match self.live.run(INSTALL, &arguments, self.timeout)? {
             Reply::Output(key) => key.trim().clone_into(&mut installation.host_key),
@@ -68,6 +72,7 @@ impl Installer<'_> {
                 );
             }
         }
+
         installation.phase = Phase::Written;
         self.record(&installation)?;
         steps.done(&format!("writing {}", self.host.name)).map(|()| installation)
@@ -89,6 +94,7 @@ impl Installer<'_> {
             // The connection may end before the reply.
             self.live.run("systemctl reboot", &[], Duration::from_mins(1))?;
         }
+
         cli::info(format!("{name}: waiting for its installed system"));
         let system = loop {
             if let Some(system) = survey::installed_system(&self.installed)? {
@@ -104,12 +110,14 @@ impl Installer<'_> {
             }
             std::thread::sleep(POLL_INTERVAL);
         };
+
         if !self.host.has_uuid(&system.uuid) || installation.table_ids.first() != Some(&system.table_id) {
             return Err(Error::unavailable(
                 context,
                 "another system has answered than the one that was written",
             ));
         }
+
         installation.phase = Phase::Done;
         self.record(&installation)?;
         steps.done(&format!("booting {name}")).map(|()| Answer::Yes)

@@ -130,6 +130,7 @@ impl Survey {
             size_bytes: Some(disk.size),
             content: Some(self.content(disk)),
         };
+
         Machine {
             host: host.to_owned(),
             uuid: self.uuid.clone(),

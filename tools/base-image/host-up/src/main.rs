@@ -105,6 +105,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let site = &Site::new(platform, &args.file)?;
     let hosts = site.hosts(&args.host)?;
     site.image_settings()?;
+
     let unknown_host = args.reboot.iter().find(|name| hosts.iter().all(|(host, _)| host.name != **name));
     let ambiguous_disk = args
         .erase
@@ -116,6 +117,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             format!("{name} does not belong to exactly one of the hosts to install"),
         ));
     }
+
     let flow = Flow { site, args, is_plan };
     let mut all = Report::default();
     let pending = side_by_side(hosts, &mut all, out, |(host, _), report| {
@@ -127,6 +129,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         // An apply gets this from host-image.
         host_setup::network::check(site, to_boot.iter().filter_map(|name| site.platform.host(name)))?;
     }
+
     if !is_plan && !to_boot.is_empty() {
         cli::info(format!("preparing the images of {}", to_boot.join(", ")));
         let mut report = Report::default();
@@ -136,6 +139,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             return Ok(Answer::ChildStatus(all.status));
         }
     }
+
     // No host is written before all have booted, so that each can tell that the control planes have no cluster.
     let booted = side_by_side(pending, &mut all, out, |(host, state), report| {
         Ok((state != State::Unbooted || flow.boot(host, report)?).then_some(host))

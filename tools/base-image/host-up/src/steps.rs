@@ -38,9 +38,11 @@ impl Report {
             &RunOptions::with_timeout(Duration::from_hours(24)),
         )
         .context(format!("running {}", words[0]))?;
+
         cli::Progress::make_room();
         _ = std::io::stderr().write_all(&output.stderr);
         self.lines.extend(output.stdout);
+
         let status =
             if let ProcessExit::Code(code @ 0..=2) = output.exit { code.try_into().unwrap_or(3) } else { 3 };
         self.status = self.status.max(status);
@@ -127,6 +129,7 @@ impl Flow<'_> {
                         .unwrap_or_default()
                 )
             });
+
             let reboot = ["--reboot", name].into_iter().filter(|_| self.args.reboot.contains(name));
             let words: Vec<_> = [self.verb(), "boot", "--image", &url].into_iter().chain(reboot).collect();
             if !report.run(&self.command("bmc-control", &words, name))? {
@@ -135,6 +138,7 @@ impl Flow<'_> {
         } else if !self.is_plan {
             cli::warn(format!("{name}: attach {} to it, and boot from that with UEFI", image.path));
         }
+
         if self.is_plan {
             report.changes.push(Change {
                 target: format!("{name}/boot"),
@@ -146,6 +150,7 @@ impl Flow<'_> {
             });
             return Ok(false);
         }
+
         cli::info(format!("{name}: waiting for its live system"));
         while !self.answers(host, System::Live)? {
             if Instant::now() > deadline {
@@ -160,6 +165,7 @@ impl Flow<'_> {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+
         Ok(true)
     }
 
@@ -167,6 +173,7 @@ impl Flow<'_> {
         let name = &host.name;
         let image = self.site.image(host)?.unwrap_or_default();
         let is_live = self.answers(host, System::Live)?;
+
         // The live system runs from memory. With the image still there, the machine could boot it again.
         if is_live
             && !self.is_plan
@@ -176,6 +183,7 @@ impl Flow<'_> {
         {
             return Ok(());
         }
+
         let erase = self
             .args
             .erase
@@ -187,6 +195,7 @@ impl Flow<'_> {
             .collect();
         let words: Vec<_> =
             [self.verb(), "-q"].into_iter().chain(options.iter().map(String::as_str)).collect();
+
         if is_live && !self.is_plan {
             cli::info(format!("{name}: installing, and booting from its disks"));
         }

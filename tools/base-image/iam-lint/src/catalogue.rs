@@ -126,6 +126,7 @@ impl Catalogue {
                 return Err(Error::invalid(context, "it lists no actions of a service").hint(hint));
             }
         }
+
         Ok(catalogue)
     }
 
@@ -136,6 +137,7 @@ impl Catalogue {
             let actions = operation.authorized_actions.into_iter().map(qualified_name).collect();
             self.operations.insert(format!("{prefix}:{}", operation.name.to_ascii_lowercase()), actions);
         }
+
         let to_action = |entry: ServiceAction| Action {
             supports_resources: !entry.resources.is_empty(),
             name: entry.name,
@@ -165,6 +167,7 @@ impl Catalogue {
         if service.contains(['*', '?', '$']) || term.contains("${") {
             return None;
         }
+
         match self.matching_actions(term) {
             Some(mut actions) => Some(actions.next().is_some()),
             // A missing service proves nothing unless the catalogue covers most services.
@@ -234,6 +237,7 @@ mod tests {
                 ),
                 (Some(true), Some(false), None)
             );
+
             assert_eq!(
                 (
                     action_catalogue.supports_resources("s3:List*"),
@@ -242,6 +246,7 @@ mod tests {
                 (Some(false), Some(true))
             );
         }
+
         assert_eq!(catalogue(aws).unwrap().required_actions("s3", "HeadObject").unwrap(), ["s3:GetObject"]);
         assert!(catalogue("{}").is_err());
     }

@@ -136,6 +136,7 @@ impl<'a> Identity<'a> {
         if self.has_full_access() {
             return Vec::new();
         }
+
         let boundary_actions = BOUNDARY_ESCALATIONS.iter().filter(|_| self.boundary.is_some());
         let mut paths: Vec<_> = DIRECT_ESCALATIONS
             .iter()
@@ -147,8 +148,10 @@ impl<'a> Identity<'a> {
                 .iter()
                 .filter_map(|(service, actions)| self.find_pass_role_path(service, actions)),
         );
+
         let existing_resource_paths =
             EXISTING_RESOURCE_ESCALATIONS.iter().filter_map(|actions| self.find_path(actions));
+
         // Access to one named role or instance is taken to be intended.
         paths.extend(
             existing_resource_paths
@@ -175,6 +178,7 @@ impl<'a> Identity<'a> {
                 None => groups.push((locations, path)),
             }
         }
+
         let build_finding = |(mut locations, path): (Vec<String>, EscalationPath)| {
             let first_grant = path.grants.first()?;
             let location = Location {
@@ -182,6 +186,7 @@ impl<'a> Identity<'a> {
                 pointer: &first_grant.statement.pointer,
                 line: first_grant.statement.line,
             };
+
             let status = if path.is_certain { Status::Fail } else { Status::Warn };
             locations.dedup();
             let suffix = if locations.len() > 1 {
@@ -195,6 +200,7 @@ impl<'a> Identity<'a> {
             if !path.is_certain {
                 "it may lead to more rights, depending on the roles it reaches".clone_into(&mut finding.why);
             }
+
             finding.target.clone_from(&self.name);
             Some(finding)
         };
@@ -236,6 +242,7 @@ mod tests {
             (escalation_paths(&[PASS_ANY_ROLE]), escalation_paths(&[&run_instances])),
             (vec![], vec![])
         );
+
         let combined_paths = escalation_paths(&[PASS_ANY_ROLE, &run_instances]);
         assert!(
             combined_paths.len() == 1
@@ -283,6 +290,7 @@ mod tests {
             )])
             .is_empty()
         );
+
         let pass_to_ecs = PASS_ANY_ROLE.replace(
             '}',
             r#", "Condition": {"StringEquals": {"iam:PassedToService": "ecs-tasks.amazonaws.com"}}}"#,
@@ -355,10 +363,12 @@ mod tests {
         assert!(statuses(&[&attach, &on("*")]).is_empty());
         assert_eq!(statuses(&[&attach, &on("admin")]), ["Fail"]);
         assert_eq!(statuses(&[&attach, &on("app-*").replace("Resource", "NotResource")]), ["Warn"]);
+
         let boundary = "arn:aws:iam::1:policy/boundary";
         let without_boundary =
             with_condition(&deny(&attach), "StringNotEquals", "iam:PermissionsBoundary", boundary);
         assert_eq!(statuses(&[&attach, &without_boundary]), ["Warn"]);
+
         let run_instances = allow(r#""ec2:RunInstances""#, "*");
         let only_to =
             |service| with_condition(&deny(PASS_ANY_ROLE), "StringNotEquals", "iam:PassedToService", service);

@@ -45,6 +45,7 @@ impl Request<'_> {
         if !allow.actions.matches(self.action) || !allow.conditions.iter().all(is_met) {
             return None;
         }
+
         let is_limited = condition::restricts(&allow.conditions, |key| self.is_limiting_key(key));
         let resources = if allow.resources.is_negated || allow.resources.patterns.is_empty() {
             let excluded = self.applicable_resources(&allow.resources);
@@ -55,6 +56,7 @@ impl Request<'_> {
         } else {
             self.applicable_resources(&allow.resources)
         };
+
         let reach = resources.iter().filter_map(|resource| {
             // `None` is the minimum: one Deny suffices.
             let limits = denies.iter().map(|deny| self.limit_by(deny, resource));
@@ -71,6 +73,7 @@ impl Request<'_> {
         if !deny.actions.matches(self.action) || !deny.conditions.iter().all(applies) {
             return Some(Reach::Unlimited);
         }
+
         let patterns = self.applicable_resources(&deny.resources);
         let remaining = if deny.resources.is_negated {
             let spared =
@@ -90,6 +93,7 @@ impl Request<'_> {
         if condition.key != PASSED_TO_SERVICE || !is_comparison {
             return None;
         }
+
         let service = self.service?;
         // A template's variable may be any listed service.
         let variable = if service == UNLISTED_SERVICE { "${}" } else { "*" };
@@ -122,10 +126,12 @@ impl Request<'_> {
                 || [own_service, "ec2"].iter().any(|name| pattern::matches(service, name));
             return if is_applicable { Some(resource.to_owned()) } else { None };
         };
+
         let all_of_type = format!("{resource_type}/*");
         if !pattern::matches(service, "iam") {
             return None;
         }
+
         match fields.get(5).copied() {
             None if resource.starts_with('$') => Some("${}".to_owned()),
             None => {
@@ -211,11 +217,13 @@ pub(crate) fn overrides(deny: &Statement, allow: &Statement, action: &str) -> bo
                 || patterns.any(|term| covers(&term.text, resource))
         }
     };
+
     let has_all_resources = if allow.resources.is_negated || allow.resources.patterns.is_empty() {
         is_denied("*")
     } else {
         allow.resources.patterns.iter().all(|term| is_denied(&term.text))
     };
+
     let has_all_principals = deny.principals.as_ref().is_none_or(|principals| {
         principals.iter().any(|principal| !principal.is_negated && principal.identifier.text == "*")
     });

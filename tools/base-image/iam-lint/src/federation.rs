@@ -39,6 +39,7 @@ pub(crate) fn admits_strangers(statement: &Statement, provider: &str) -> bool {
     if !is_built_in && oidc_host.is_none() && !is_web_identity {
         return false;
     }
+
     let host = oidc_host.unwrap_or(provider).to_ascii_lowercase();
     let identifies_tenant = |condition: &Condition| {
         let Some((key_host, claim)) = condition.key.rsplit_once(':') else { return condition.key == "${}" };
@@ -99,6 +100,7 @@ mod tests {
         ] {
             assert!(!is_open(provider, claim, closed) && is_open(provider, claim, open), "{closed}, {open}");
         }
+
         assert!(is_open(provider, "ref", "refs/heads/main"));
     }
 

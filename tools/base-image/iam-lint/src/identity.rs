@@ -69,12 +69,14 @@ impl<'a> Identity<'a> {
             };
             self.boundary.is_none_or(|boundary| boundary.statements.iter().any(allows))
         };
+
         for Grant { file, statement } in self.statements().filter(|grant| grant.statement.is_allow) {
             let is_effective =
                 |action: &str| is_within_boundary(action) && !is_denied(statement, action, &denies);
             if !is_effective(query) {
                 continue;
             }
+
             let actions = &statement.actions;
             let matching_actions: Vec<_> = if actions.is_negated {
                 let is_excluded = actions.patterns.iter().any(|term| pattern::covers(&term.text, query));
@@ -90,6 +92,7 @@ impl<'a> Identity<'a> {
                     .filter(|term| pattern::overlaps(&term.text, query) && is_effective(&term.text));
                 terms.map(|term| (term.text.clone(), term.line, &term.pointer)).collect()
             };
+
             let resources: Vec<_> =
                 statement.resources.patterns.iter().map(|term| term.text.clone()).collect();
             let resources = if statement.resources.is_negated {
@@ -107,6 +110,7 @@ impl<'a> Identity<'a> {
                 pointer: pointer.clone(),
             }));
         }
+
         records
     }
 }

@@ -55,11 +55,13 @@ impl Inputs {
                         .or_insert_with_key(|file| inputs.read_file(file, is_in_directory));
                 }
             }
+
             if !has_match {
                 let rule = records::Rule::new("iam-lint", "missing", Severity::Unknown, "");
                 inputs.findings.push(rule.unknown(pattern, "it matches no policy"));
             }
         }
+
         inputs.files.sort_by(|a, b| a.name.cmp(&b.name));
         inputs.report_sources();
         Ok(inputs)
@@ -73,12 +75,14 @@ impl Inputs {
         if !visited.insert(fs::canonicalize(&path).unwrap_or_else(|_| path.clone())) {
             return;
         }
+
         let children =
             fs::read_dir(&path).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
         let children: BTreeSet<_> = match children.context(format!("reading {}", path.display())) {
             Ok(children) => children,
             Err(error) => return self.errors.push(error),
         };
+
         for child in children {
             if FOREIGN_DIRECTORIES.iter().any(|name| child.ends_with(name)) {
                 skip(&child.display().to_string(), "a directory of another tool");
@@ -99,6 +103,7 @@ impl Inputs {
         if is_in_directory && !is_policy_format && (!is_source && !extension.is_empty() || !path.is_file()) {
             return skip(&name, "not JSON or YAML");
         }
+
         let is_binary_plan = extension == "tfplan" || path.ends_with("tfplan");
         let text = match input.read_text(MAX_FILE_BYTES) {
             Ok(text) => text,
@@ -114,6 +119,7 @@ impl Inputs {
                 return true;
             }
         };
+
         // A directory may hold chart templates and other files that are not meant to be valid.
         let must_be_valid =
             !is_in_directory || extension == "json" || is_policy_format && mentions_policy(&text);
@@ -128,6 +134,7 @@ impl Inputs {
             }
             Err(_) => return skip(&name, "no policy in it"),
         }
+
         true
     }
 

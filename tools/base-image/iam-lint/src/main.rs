@@ -180,6 +180,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     for source in &mut sources {
         args.kind.apply_to(&mut source.policy_file);
     }
+
     findings.extend(sources.iter().flat_map(check_completeness));
     let identities = identities(&sources, args.one_role);
     if let Some(action) = &args.who_can {
@@ -193,6 +194,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         }
         return conclude(Answer::from(!access.is_empty()), !access.is_empty(), errors);
     }
+
     let shared_denies = identities.first().filter(|_| args.one_role).map_or_default(Identity::denies);
     findings.extend(
         sources.iter().flat_map(|source| check_file(source, &shared_denies, trail.as_ref(), &catalogue)),
@@ -201,6 +203,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     findings.retain(|finding| !args.skip.contains(&finding.check));
     findings.sort_by(|a, b| (&a.file, a.line, &a.check).cmp(&(&b.file, b.line, &b.check)));
     cases.extend(findings.iter().map(TestCase::from));
+
     let answer = out.emit_findings(&findings)?;
     if args.minimal
         && let Some(trail) = trail
@@ -213,6 +216,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             }
         }
     }
+
     conclude(answer, answer == Answer::No, errors)
 }
 
@@ -261,6 +265,7 @@ fn identities(sources: &[InputFile], one_role: bool) -> Vec<Identity<'_>> {
                 own_resources: &entity.own_resources,
             });
         }
+
         if policy_file.account.as_ref().is_none_or(|account| account.is_partial) {
             let policies = policy_file.policies.iter().enumerate();
             let standalone = policies
@@ -273,6 +278,7 @@ fn identities(sources: &[InputFile], one_role: bool) -> Vec<Identity<'_>> {
             }));
         }
     }
+
     if one_role {
         let policies = identities.into_iter().flat_map(|identity| identity.policies).collect();
         return vec![Identity { name: "the role".to_owned(), policies, boundary: None, own_resources: &[] }];
@@ -301,6 +307,7 @@ fn check_file(
         let owner_size = size_by_owner.entry((owner, policy.kind)).or_insert((policy, 0));
         owner_size.1 += policy.character_count();
     }
+
     for ((_, kind), (policy, size)) in size_by_owner {
         if let Some(limit) = rules::size_limit(kind).filter(|limit| size > *limit) {
             let location = Location { file: name, pointer: &policy.pointer, line: policy.line };
@@ -313,6 +320,7 @@ fn check_file(
             );
         }
     }
+
     findings
 }
 
@@ -337,5 +345,6 @@ fn check_completeness(InputFile { name, policy_file }: &InputFile) -> Vec<Findin
             findings.push(Finding { target: identity.name.clone(), ..finding.with_current(&policy.arn) });
         }
     }
+
     findings
 }

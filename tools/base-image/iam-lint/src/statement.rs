@@ -30,14 +30,17 @@ pub(crate) fn check(
     let own_denies = policy.statements.iter().filter(|statement| !statement.is_allow);
     let denies: Vec<_> =
         own_denies.chain(shared_denies.iter().copied().filter(|_| policy.is_identity_based())).collect();
+
     for statement in &policy.statements {
         let mut checker =
             StatementChecker { file, statement, denies: &denies, catalogue, findings: &mut findings };
         checker.check_unknown_actions();
         checker.check_s3_resources();
+
         let Some(statement) = &effective_allow(statement, &denies) else { continue };
         let mut checker =
             StatementChecker { file, statement, denies: &denies, catalogue, findings: &mut findings };
+
         match policy.kind {
             PolicyKind::Trust => checker.check_trust_policy(account),
             PolicyKind::Resource => checker.check_resource_policy(),
@@ -45,6 +48,7 @@ pub(crate) fn check(
             _ => checker.check_identity_policy(),
         }
     }
+
     findings
 }
 
@@ -102,6 +106,7 @@ impl<'a> StatementChecker<'a> {
                 .filter(|s3_resource_name| !s3_resource_name.contains("${"))
         };
         let names: Option<Vec<_>> = resources.patterns.iter().map(s3_resource_name).collect();
+
         let Some(names) =
             names.filter(|names| !names.is_empty() && !resources.is_negated && !actions.is_negated)
         else {
@@ -112,6 +117,7 @@ impl<'a> StatementChecker<'a> {
             s3_resource_name.split_once('/').is_some_and(|(bucket, _)| !bucket.contains(['*', '?']))
         };
         let only_objects = names.iter().all(is_object);
+
         for term in &actions.patterns {
             let action = term
                 .text
@@ -126,6 +132,7 @@ impl<'a> StatementChecker<'a> {
                 (_, true) => "its objects: arn:aws:s3:::NAME/*",
                 _ => continue,
             };
+
             let finding = self.term_location(term).finding(&rules::MALFORMED_POLICY, Status::Fail);
             self.findings.push(
                 finding
@@ -142,6 +149,7 @@ impl<'a> StatementChecker<'a> {
             let location = self.location(&actions.pointer, actions.line);
             return self.findings.push(location.finding(&rules::FULL_ACCESS, Status::Fail).with_current("*"));
         }
+
         if actions.is_negated {
             let location = self.location(&actions.pointer, actions.line);
             self.findings.push(
@@ -150,6 +158,7 @@ impl<'a> StatementChecker<'a> {
                     .with_current(join_terms(&actions.patterns)),
             );
         }
+
         if resources.is_negated {
             let location = self.location(&resources.pointer, resources.line);
             self.findings.push(
@@ -158,6 +167,7 @@ impl<'a> StatementChecker<'a> {
                     .with_current(join_terms(&resources.patterns)),
             );
         }
+
         if !actions.is_negated {
             for term in &actions.patterns {
                 let service = term.text.split_once(':').map_or("*", |(service, _)| service);
@@ -172,6 +182,7 @@ impl<'a> StatementChecker<'a> {
                 }
             }
         }
+
         self.check_pass_role();
         if is_any_resource && !restricts_by_tag(conditions) && !actions.is_negated {
             self.check_resource_star();
@@ -189,10 +200,12 @@ impl<'a> StatementChecker<'a> {
                 .unwrap_or_else(|| !starts_with_any(name, &["List", "Describe"]))
                 && !pattern::matches_action(&term.text, "iam:PassRole")
         };
+
         let broad_actions: Vec<_> = actions.patterns.iter().filter(is_broad).cloned().collect();
         if broad_actions.is_empty() {
             return;
         }
+
         let read_prefixes = ["Get", "BatchGet", "Head", "List", "Describe", "View", "Search", "Lookup"];
         let only_reads = broad_actions.iter().all(|term| {
             term.text.split_once(':').is_some_and(|(_, name)| starts_with_any(name, &read_prefixes))
@@ -212,6 +225,7 @@ impl<'a> StatementChecker<'a> {
             Some(Reach::Limited) => Status::Warn,
             Some(Reach::Unlimited) => Status::Fail,
         };
+
         let term = actions.patterns.iter().find(|term| pattern::matches_action(&term.text, "iam:PassRole"));
         let location =
             term.map_or(self.location(&actions.pointer, actions.line), |term| self.term_location(term));
@@ -227,6 +241,7 @@ impl<'a> StatementChecker<'a> {
                 denies_strangers(&deny.conditions) && evaluation::overrides(deny, self.statement, action)
             })
         };
+
         let actions = &self.statement.actions;
         if actions.is_negated {
             is_denied("*")
@@ -249,6 +264,7 @@ impl<'a> StatementChecker<'a> {
                 }
                 continue;
             }
+
             match &*principal.kind {
                 // These services get roles through `iam:PassRole`, which works only within the account.
                 "Service" if starts_with_any(principal_id, &["ec2.", "lambda.", "edgelambda."]) => {}
@@ -398,6 +414,7 @@ mod tests {
             ))
             .len()
         };
+
         let get_object = r#""s3:GetObject""#;
         let list_bucket = r#""s3:ListBucket""#;
         assert_eq!(
@@ -409,6 +426,7 @@ mod tests {
             ],
             [1, 0, 0, 0]
         );
+
         assert_eq!(
             [
                 count_findings(list_bucket, "x"),
@@ -430,6 +448,7 @@ mod tests {
         };
         assert_eq!(role_findings("*", ""), ["pass-role Fail f#/Statement/0/Action"]);
         assert_eq!(role_findings("arn:aws:iam::*:role/ecs", ""), ["pass-role Warn f#/Statement/0/Action"]);
+
         let to_ec2 = r#", "Condition": {"StringEquals": {"IAM:PassedToService": "ec2.amazonaws.com"}}"#;
         assert_eq!(role_findings("arn:aws:iam::1:role/*", to_ec2), [""; 0]);
         assert_eq!(
@@ -448,6 +467,7 @@ mod tests {
                 "Condition": {{"StringLike": {{{values}}}}}}}"#
             ))
         };
+
         let aud = r#""token.actions.githubusercontent.com:aud": "sts.amazonaws.com""#;
         let sub = "token.actions.githubusercontent.com:sub";
         assert_eq!(role_findings(aud).len(), 1);
@@ -467,6 +487,7 @@ mod tests {
             bucket_findings(r#"{"AWS": ["*"]}"#, r#""Bool": {"aws:SecureTransport": "true"}"#).len(),
             1
         );
+
         assert_eq!(bucket_findings(r#""*""#, r#""StringEquals": {"aws:PrincipalOrgID": "o-1"}"#), [""; 0]);
         assert_eq!(
             bucket_findings(r#"{"Service": "logging.s3.amazonaws.com"}"#, ""),
@@ -498,6 +519,7 @@ mod tests {
             )
             .len()
         };
+
         let outside = |network: &str| format!(r#""NotIpAddress": {{"aws:SourceIp": "{network}"}}"#);
         assert_eq!(count_findings("s3:*", &outside("203.0.113.0/24")), 0);
         assert_eq!(count_findings("s3:*", &outside("0.0.0.0/0")), 1);

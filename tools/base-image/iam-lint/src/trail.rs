@@ -114,9 +114,11 @@ impl Trail {
                 trail.read_events(event_reader, principal, catalogue).invalid(&context)?;
             }
         }
+
         if trail.event_count > 0 {
             return Ok(trail);
         }
+
         let reason = match principal {
             Some(name) if !trail.other_principals.is_empty() => {
                 let examples: Vec<_> = trail.other_principals.iter().take(5).map(String::as_str).collect();
@@ -145,6 +147,7 @@ impl Trail {
                 self.add_event(&event, principal, catalogue);
             }
         }
+
         Ok(())
     }
 
@@ -155,6 +158,7 @@ impl Trail {
             }
             return;
         }
+
         self.event_count += 1;
         let time = &event.time;
         if self.first_event_at.as_ref().is_none_or(|since| time < since) {
@@ -163,6 +167,7 @@ impl Trail {
         if self.last_event_at.as_ref().is_none_or(|until| time > until) {
             self.last_event_at = Some(time.clone());
         }
+
         // A denied request did not use a permission of the policy.
         let is_denied = |code: &String| code.contains("AccessDenied") || code.contains("Unauthorized");
         if event.error.as_ref().is_none_or(|code| !is_denied(code)) {
@@ -193,9 +198,11 @@ fn collect_files(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
         files.push(path.to_owned());
         return Ok(());
     }
+
     let mut children =
         fs::read_dir(path)?.map(|entry| entry.map(|entry| entry.path())).collect::<io::Result<Vec<_>>>()?;
     children.sort();
+
     // Digest files are for integrity validation and hold no events.
     children.retain(|path| !path.ends_with("CloudTrail-Digest"));
     for path in &children {
@@ -252,10 +259,12 @@ fn actions_for_event(source: &str, name: &str, catalogue: &Catalogue) -> Vec<Str
         "streams.dynamodb" => "dynamodb",
         other => other.rsplit('.').next().unwrap_or(other),
     };
+
     let name = strip_api_version(name);
     if let Some(required) = catalogue.required_actions(service, name) {
         return required.to_vec();
     }
+
     let single_action = |name: &str| vec![format!("{service}:{name}")];
     match service {
         "s3" => match S3_OPERATION_ACTIONS.iter().find(|(operation, _)| *operation == name) {
@@ -329,6 +338,7 @@ mod tests {
         ] {
             assert_eq!(used_actions(&text, None), ["s3:ListBucket"], "{text}");
         }
+
         assert_eq!(used_actions(&single_event, Some("ci")).len(), 1);
         assert_eq!(used_actions(&single_event, Some("deploy")).len(), 0);
         assert_eq!(used_actions(&event("CreateBucket", r#", "errorCode": "AccessDenied""#), None).len(), 0);

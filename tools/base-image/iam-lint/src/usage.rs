@@ -27,6 +27,7 @@ fn usage(term: &Pattern, trail: &Trail) -> Usage {
     } else {
         trail.actions.get(&term.text.to_ascii_lowercase()).cloned().into_iter().collect()
     };
+
     match used_actions.is_empty() {
         false => Usage::Used(used_actions),
         true if unrecorded_actions(term, trail).is_empty() => Usage::Unused,
@@ -40,6 +41,7 @@ fn unrecorded_actions(term: &Pattern, trail: &Trail) -> Vec<String> {
     if has_data_action_name(&term.text) || term.text.contains("${") {
         return vec![term.text.clone()];
     }
+
     let service = term.text.split_once(':').map_or("*", |(service, _)| service);
     let is_of_service = |action: &&str| {
         action.split_once(':').is_some_and(|(own_service, _)| pattern::matches_action(service, own_service))
@@ -47,6 +49,7 @@ fn unrecorded_actions(term: &Pattern, trail: &Trail) -> Vec<String> {
     let candidates = UNRECORDED_ACTIONS.into_iter().chain(trail.possible_actions.iter().map(String::as_str));
     let overlapping_actions: Vec<_> =
         candidates.filter(is_of_service).filter(|action| pattern::overlaps(&term.text, action)).collect();
+
     if overlapping_actions.iter().all(|action| pattern::covers(&term.text, action)) {
         overlapping_actions.into_iter().map(str::to_owned).collect()
     } else {
@@ -80,6 +83,7 @@ pub(crate) fn check(policy: &Policy, file: &str, trail: &Trail) -> Vec<Finding> 
             }
         }
     }
+
     findings
 }
 
@@ -98,9 +102,11 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
     if !policy.is_identity_based() || policy.has_branches() {
         return None;
     }
+
     let mut removed_actions = Vec::new();
     let mut unverified_actions = Vec::new();
     let mut document = Value::from(&policy.document);
+
     // Actions and statements that a template fills in, and the unknown values of a plan, would be lost.
     let statement_count = document["Statement"].as_array().map_or(1, Vec::len);
     if statement_count != policy.statements.len()
@@ -109,11 +115,13 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
     {
         return None;
     }
+
     let mut empty_statement_indexes = Vec::new();
     for (index, statement) in policy.statements.iter().enumerate() {
         if !statement.is_allow || statement.actions.is_negated {
             continue;
         }
+
         let mut retained_actions = Vec::new();
         for term in &statement.actions.patterns {
             let mut unverifiable_actions = unrecorded_actions(term, trail);
@@ -127,12 +135,15 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
                 });
                 retained_actions.extend(recorded_actions.collect::<Vec<_>>());
             }
+
             if unverifiable_actions != [term.text.clone()] {
                 removed_actions.push(term.text.clone());
             }
+
             unverified_actions.extend(unverifiable_actions.iter().cloned());
             retained_actions.append(&mut unverifiable_actions);
         }
+
         retained_actions.sort_unstable();
         retained_actions.dedup();
         if retained_actions.is_empty() {
@@ -141,18 +152,22 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
             node["Action"] = retained_actions.into();
         }
     }
+
     if removed_actions.is_empty() {
         return None;
     }
+
     let is_empty = empty_statement_indexes.len() == policy.statements.len();
     if let Some(Value::Array(statements)) = document.get_mut("Statement") {
         for index in empty_statement_indexes.into_iter().rev() {
             drop(statements.remove(index));
         }
     }
+
     unverified_actions.sort_unstable();
     unverified_actions.dedup();
     let minimal_policy = if is_empty { None } else { Some(document) };
+
     Some(SmallerPolicy {
         file: file.to_owned(),
         pointer: policy.pointer.clone(),
@@ -187,6 +202,7 @@ mod tests {
             &["ec2:StopInstances"],
         );
         assert_eq!(findings, ["Fail ec2:RunInstances", "Unknown s3:GetObject"]);
+
         let smaller_policy = smaller_policy.unwrap();
         assert_eq!(
             (&*smaller_policy.denied, &*smaller_policy.unknown),

@@ -24,6 +24,7 @@ pub(crate) fn render(name: &str, script: Option<&str>, test: Option<&str>) -> St
             );
         }
     }
+
     document
 }
 
@@ -48,8 +49,10 @@ fn render_command(script: &str) -> String {
             .map(|line| if line.is_empty() { "\n".to_owned() } else { format!("              {line}\n") });
         return format!("|\n{}", lines.collect::<String>()).trim_end().to_owned();
     }
+
     let script = format!("{script}\n");
     let mut gzip_bytes = Vec::new();
+
     // Reading from memory never fails.
     let _ = GzEncoder::new(script.as_bytes(), Compression::best()).read_to_end(&mut gzip_bytes);
     let base64_script = data_encoding::BASE64.encode(&gzip_bytes);
@@ -74,6 +77,7 @@ fn resolve_shebang(script: &str) -> (String, Option<String>) {
             !flags.is_empty() && flags.chars().all(|flag| "aCeEfuvx".contains(flag) || flag == 'o')
         })
     };
+
     let is_shell = matches!(program.rsplit('/').next(), Some("bash" | "sh"));
     if is_shell && options.is_empty() {
         (script.to_owned(), None)
@@ -132,6 +136,7 @@ mod tests {
             let output = std::process::Command::new("bash").args(["-c", &command]).output().unwrap();
             (output.status.success(), String::from_utf8(output.stdout).unwrap())
         };
+
         assert_eq!(run("#!/bin/bash\nfalse\necho on"), (true, "on\n".to_owned()));
         assert_eq!(run("#!/bin/bash -eu\nfalse\necho on"), (false, String::new()));
         assert_eq!(

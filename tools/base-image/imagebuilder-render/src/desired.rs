@@ -37,6 +37,7 @@ pub(crate) fn resources(image: &Image, base_dir: &Path) -> cli::Result<Vec<Desir
                 add_immutable(&mut resources, "component", &custom.name, with_tags(body, image))
             }
         };
+
         let mut configuration = json!({"componentArn": reference});
         if !entry.parameters.is_empty() {
             configuration["parameters"] = entry
@@ -47,10 +48,12 @@ pub(crate) fn resources(image: &Image, base_dir: &Path) -> cli::Result<Vec<Desir
         }
         components.push(configuration);
     }
+
     let mut recipe = json!({"name": image.name, "parentImage": image.parent, "components": components});
     if let Some(disk) = &image.disk {
         recipe["blockDeviceMappings"] = json!([disk.mapping(&image.region, &image.account)]);
     }
+
     let recipe = add_immutable(&mut resources, "recipe", &image.name, with_tags(recipe, image));
     let mut add_mutable = |kind: &str, body: Value| {
         let mut body = with_tags(body, image);
@@ -61,6 +64,7 @@ pub(crate) fn resources(image: &Image, base_dir: &Path) -> cli::Result<Vec<Desir
         resources.push(DesiredObject { name: name.clone(), object: Some(body) });
         name
     };
+
     let infrastructure = add_mutable("infrastructure", infrastructure_body(image));
     let distribution = add_mutable("distribution", distribution_body(image));
     let mut pipeline = json!({
@@ -69,6 +73,7 @@ pub(crate) fn resources(image: &Image, base_dir: &Path) -> cli::Result<Vec<Desir
         "distributionConfigurationArn": distribution,
         "status": "ENABLED",
     });
+
     if let Some(schedule) = &image.schedule {
         // The default of AWS is to wait for updates, which never come for a fixed AMI.
         let start_condition = if schedule.needs_updates {
@@ -78,6 +83,7 @@ pub(crate) fn resources(image: &Image, base_dir: &Path) -> cli::Result<Vec<Desir
         };
         pipeline["schedule"] = json!({"scheduleExpression": schedule.expression, "pipelineExecutionStartCondition": start_condition});
     }
+
     add_mutable("pipeline", pipeline);
     Ok(resources)
 }
@@ -116,6 +122,7 @@ fn component_body(custom: &CustomComponent, base_dir: &Path) -> cli::Result<Valu
             component::render(&custom.name, script.as_deref(), test.as_deref())
         }
     };
+
     let length = document_text.chars().count();
     if length > MAX_INLINE_CHARS {
         let reason =
@@ -136,6 +143,7 @@ fn infrastructure_body(image: &Image) -> Value {
     if !build.instance_types.is_empty() {
         body["instanceTypes"] = json!(build.instance_types);
     }
+
     if let Some(subnet) = &build.subnet {
         body["subnetId"] = json!(subnet);
         body["securityGroupIds"] = json!(build.security_groups);
@@ -151,6 +159,7 @@ fn distribution_body(image: &Image) -> Value {
     if !image.distribution.accounts.is_empty() {
         ami["launchPermission"] = json!({"userIds": image.distribution.accounts});
     }
+
     let for_region = |region: &String| {
         let mut ami = ami.clone();
         if let Some(key) = image.distribution.kms_keys.get(region) {

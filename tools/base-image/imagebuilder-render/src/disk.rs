@@ -39,6 +39,7 @@ impl KmsKey {
             [name] if is_key_id || name.starts_with("alias/") => {}
             _ => field.report("expected the ID or ARN of a KMS key, or alias/NAME"),
         }
+
         Some(Self(key))
     }
 
@@ -69,6 +70,7 @@ impl Disk {
             }
             Some(size)
         });
+
         let volume_types = ["gp3", "gp2", "io1", "io2", "st1", "sc1", "standard"].map(|name| (name, name));
         let volume_type = keys.optional_or("type", "gp3", |field| field.one_of(&volume_types));
         let iops = keys.optional("iops", |field| field.integer(100..=64_000));
@@ -76,6 +78,7 @@ impl Disk {
         let is_encrypted = keys.optional_or("encrypted", true, Field::boolean);
         let kms_key = keys.optional("kms_key", |field| KmsKey::parse(field, region));
         keys.finish();
+
         let size_gib = size?.bytes >> 30;
         let disk = Self { device, size_gib, volume_type, iops, throughput_mibps, is_encrypted, kms_key };
         for problem in &disk.problems() {
@@ -96,10 +99,12 @@ impl Disk {
             "standard" => (1..=1024, None),
             _ => (1..=16000, None),
         };
+
         let mut problems = Vec::new();
         if !sizes.contains(&size_gib) {
             problems.push(format!("{volume_type} needs {}GiB to {}GiB", sizes.start(), sizes.end()));
         }
+
         match (self.iops, iops_range) {
             (None, Some(_)) if volume_type != "gp3" => problems.push(format!("{volume_type} needs `iops`")),
             (Some(_), None) => problems.push("only gp3, io1 and io2 take `iops`".to_owned()),
@@ -109,6 +114,7 @@ impl Disk {
             }
             _ => {}
         }
+
         match self.throughput_mibps {
             Some(_) if volume_type != "gp3" => problems.push("only gp3 takes `throughput`".to_owned()),
             Some(throughput) if throughput * 4 > self.iops.unwrap_or(3000) => {
@@ -120,6 +126,7 @@ impl Disk {
             problems
                 .push(format!("a machine cannot boot from {volume_type}: use another `type` or `device`"));
         }
+
         if self.kms_key.is_some() && !self.is_encrypted {
             problems.push("a disk with `kms_key` must be encrypted".to_owned());
         }
@@ -152,6 +159,7 @@ impl Disk {
                 ebs[name] = value;
             }
         }
+
         json!({"deviceName": self.device(), "ebs": ebs})
     }
 }

@@ -89,12 +89,14 @@ impl Image {
             let message = "schedule: its year is over, so the pipeline never starts";
             warnings.push((message.to_owned(), "use * for the year"));
         }
+
         let Some(disk) = &self.disk else { return warnings };
         if disk.misses_root_device_of(&self.parent) {
             let message =
                 "disk: /dev/xvda is probably not the root device of this parent, so a second disk is added";
             warnings.push((message.to_owned(), "set `device`, usually to /dev/sda1"));
         }
+
         let Distribution { regions, accounts, kms_keys } = &self.distribution;
         let has_key =
             |region: &str| kms_keys.contains_key(region) || region == self.region && disk.kms_key.is_some();
@@ -106,6 +108,7 @@ impl Image {
             );
             warnings.push((message, "set disk.kms_key and distribute.kms_keys, or `encrypted: false`"));
         }
+
         warnings
     }
 }
@@ -136,6 +139,7 @@ fn parse_image(root: &Field) -> Option<Image> {
         }
         Some(parent_image)
     });
+
     let components = keys.required("components", |field| field.list(parse_component));
     let disk = keys.optional("disk", |field| Disk::parse(field, region.as_deref()));
     let build = keys.required("build", parse_build);
@@ -145,6 +149,7 @@ fn parse_image(root: &Field) -> Option<Image> {
         regions: region.iter().cloned().collect(),
         ..Distribution::default()
     });
+
     let schedule = keys.optional("schedule", parse_schedule);
     let needs_updates = keys.optional_or("rebuild", false, |field| {
         let needs_updates = field.one_of(&[("always", false), ("on-updates", true)])?;
@@ -158,12 +163,14 @@ fn parse_image(root: &Field) -> Option<Image> {
         }
         Some(needs_updates)
     });
+
     let schedule = schedule.map(|schedule| Schedule { needs_updates, ..schedule });
     let tags = keys.optional_or("tags", Vec::new(), |field| {
         let entries = field.entries()?.into_iter();
         Some(entries.filter_map(|(name, field)| Some((name.to_owned(), field.text()?))).collect())
     });
     keys.finish();
+
     let components = components?;
     let custom_names = components.iter().filter_map(|entry| {
         if let Origin::Custom(custom) = &entry.origin { Some(&custom.name) } else { None }
@@ -173,9 +180,11 @@ fn parse_image(root: &Field) -> Option<Image> {
     if names.windows(2).any(|pair| pair[0] == pair[1]) {
         root.report("two components have the same name");
     }
+
     if !(1..=20).contains(&components.len()) {
         root.report("an image has 1 to 20 components");
     }
+
     Some(Image {
         name: name?,
         account: account?,
@@ -199,6 +208,7 @@ fn parse_schedule(field: &Field) -> Option<Schedule> {
         Some(("rate", rate)) => parse_rate_minutes(rate).map(|_| false),
         _ => Err("a schedule must be cron(…) or rate(…)".to_owned()),
     };
+
     let has_ended = has_ended.unwrap_or_else(|reason| {
         field.report_with_hint(reason, "for example cron(0 4 ? * mon *)");
         false
@@ -227,6 +237,7 @@ fn parse_distribution(field: &Field, disk_key: Option<&KmsKey>) -> Option<Distri
         };
         Some(field.entries()?.into_iter().filter_map(parse_entry).collect())
     });
+
     keys.finish();
     if !accounts.is_empty() && kms_keys.values().chain(disk_key).any(KmsKey::is_aws_managed) {
         field.report_with_hint(
@@ -278,12 +289,14 @@ fn parse_component(field: &Field) -> Option<Component> {
     if let yaml::Value::Text(_) = field.value() {
         return Some(Component { origin: parse_component_arn(field)?, parameters: Parameters::new() });
     }
+
     let mut keys = field.mapping()?;
     let parameters = keys.optional_or("parameters", Parameters::new(), parameters::parse);
     if let Some(arn) = keys.get("arn") {
         keys.finish();
         return Some(Component { origin: parse_component_arn(&arn)?, parameters });
     }
+
     let name = keys.required("name", self::parse_name);
     let script = keys.optional("script", Field::text);
     let test = keys.optional("test", Field::text);
@@ -295,6 +308,7 @@ fn parse_component(field: &Field) -> Option<Component> {
         }
         Some(uri)
     });
+
     keys.finish();
     let source = match (script, test, document, uri) {
         (None, None, Some(document), None) => Source::Document(document),
@@ -308,6 +322,7 @@ fn parse_component(field: &Field) -> Option<Component> {
     if matches!(source, Source::Scripts { .. }) && !parameters.is_empty() {
         field.report("a script has no parameters: use a `document`");
     }
+
     Some(Component { origin: Origin::Custom(CustomComponent { name: name?, source }), parameters })
 }
 
@@ -321,6 +336,7 @@ fn parse_build(field: &Field) -> Option<BuildSettings> {
         }
         Some(profile_name)
     });
+
     let instance_types = keys.optional_or("types", Vec::new(), |field| field.list(Field::text));
     let subnet = keys.optional("subnet", Field::text);
     let security_groups = keys.optional_or("security_groups", Vec::new(), |field| field.list(Field::text));

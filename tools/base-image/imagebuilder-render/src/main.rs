@@ -131,6 +131,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         return Ok(Answer::Yes);
     };
+
     // The input is parsed before the store is opened, because it names the expected account and region.
     let document = RefCell::new(None::<(Vec<DesiredObject>, AccountRegion)>);
     let open_store = |options: &Options, run_context: &RunContext| {
@@ -142,6 +143,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Ok(store)
     };
+
     command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
         let (resources, location) = read_document(input)?;
         document.replace(Some((resources.clone(), location)));

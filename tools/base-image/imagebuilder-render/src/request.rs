@@ -75,6 +75,7 @@ pub(crate) fn create_requests(
     location: &AccountRegion,
 ) -> Vec<ImageBuilderRequest> {
     const FIRST_VERSION: &str = "1.0.0";
+
     let find_arn = |reference: &str| {
         let (kind, name, hash) = parse_reference(reference)?;
         let path = match hash {
@@ -85,6 +86,7 @@ pub(crate) fn create_requests(
         };
         Some(location.arn(kind, &path))
     };
+
     let create_request = |resource: &DesiredObject| {
         let (kind, _, hash) = parse_reference(&resource.name)?;
         Some(ImageBuilderRequest {

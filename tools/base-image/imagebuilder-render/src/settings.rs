@@ -107,10 +107,12 @@ pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
     for key in dropped_tags(&tags, &desired_tags) {
         tags.remove(&key);
     }
+
     tags.extend(desired_tags);
     if !tags.is_empty() {
         merged_object["tags"] = json!(tags);
     }
+
     merged_object["arn"] = live["arn"].clone();
     merged_object
 }

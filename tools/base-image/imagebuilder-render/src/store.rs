@@ -53,6 +53,7 @@ impl Store {
         let context = format!("tagging {arn}");
         let live_tags = parse_tags(&live["tags"]);
         let mut desired_tags = parse_tags(&desired["tags"]);
+
         // Remove tags first, while the old `bareplane-tags` tag still lists them.
         let dropped_keys = dropped_tags(&live_tags, &desired_tags);
         if !dropped_keys.is_empty() {
@@ -60,6 +61,7 @@ impl Store {
                 .call(&format!("DELETE {path}"), &json!({"tagKeys": dropped_keys}))
                 .context(&context)?;
         }
+
         desired_tags.retain(|key, value| live_tags.get(key) != Some(value));
         if !desired_tags.is_empty() {
             self.client.call(&format!("POST {path}"), &json!({"tags": desired_tags})).context(&context)?;
@@ -74,6 +76,7 @@ impl Store {
         request["clientToken"] = token.into();
         let context = format!("making {name}");
         let mut retries = 1..6;
+
         loop {
             match self.client.call(operation, &request) {
                 Err(error)
@@ -102,11 +105,13 @@ impl Store {
         };
         let version = hash.map(|_| version_number.map(|part| part.to_string()).join("."));
         let request = self.build_request(object, version.as_deref())?;
+
         let operation = format!("Create{}", kind.api_name);
         let response = self.send(&format!("PUT /{operation}"), request, reference)?;
         let arn: String =
             aws::parse_field(&operation, &response, kind.arn_field).context(format!("making {reference}"))?;
         self.check_arn(&arn)?;
+
         if let Some(hash) = hash {
             self.versions(kind, name)?
                 .insert(0, Version { number: version_number, arn, hash: Some(hash.to_owned()) });
@@ -162,12 +167,14 @@ impl ObjectServer for Store {
             let arn = |version: Version| version.arn.split('/').take(3).collect::<Vec<_>>().join("/");
             return Ok(version.map(|version| json!({"arn": arn(version)})));
         }
+
         let Some(arn) = self.find_by_name(kind, name)? else { return Ok(None) };
         let Some(Resource { tags, mut fields, .. }) = self.get_resource(kind, &arn)? else { return Ok(None) };
         fields.retain(|field, value| kind.update_fields.contains(&&**field) && !value.is_null());
         if let Some(tags) = tags.filter(|tags| !tags.is_empty()) {
             fields.insert("tags".to_owned(), json!(tags));
         }
+
         self.replace_arns_with_references(&mut fields)?;
         fields.insert("arn".to_owned(), arn.into());
         Ok(Some(fields.into()))
@@ -192,16 +199,19 @@ impl ObjectServer for Store {
             request[kind.arn_field] = arn.into();
             self.send(&format!("PUT /Update{}", kind.api_name), request, reference)?;
         }
+
         self.update_tags(arn, live_object, object)
     }
 
     fn remove(&mut self, reference: &str) -> cli::Result<()> {
         let Some(mut arn) = self.find_arn(reference)? else { return Ok(()) };
         let Some((kind, name, _)) = parse_reference(reference) else { return Ok(()) };
+
         // List responses omit the build number, which is always 1 for components that this tool creates.
         if kind.prefix == "component" && arn.split('/').count() == 3 {
             arn += "/1";
         }
+
         match self.client.call(&format!("DELETE /Delete{}", kind.api_name), &json!({kind.arn_field: arn})) {
             Err(error) if !is_not_found(&error) => Err(error).context(format!("removing {reference}")),
             _ => {

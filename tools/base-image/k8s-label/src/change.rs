@@ -47,6 +47,7 @@ pub(crate) fn relabel(
         ));
         return Ok(relabelled_file);
     };
+
     let protection = manifest.protection();
     let mut editor = Editor::new(&stream);
     for document in &stream.documents {
@@ -59,6 +60,7 @@ pub(crate) fn relabel(
                 &reason,
             ));
         }
+
         for object in objects(&resolved_document) {
             if let Some(line) = custom_pod_template_line(&resolved_document, &object)
                 && with_template
@@ -71,6 +73,7 @@ pub(crate) fn relabel(
                     reason,
                 ));
             }
+
             for label_set in label_sets(&resolved_document, &object, with_template) {
                 let refusal = |reason: &str| {
                     validate::refused_change(&manifest.name, label_set.line, &label_set.target, reason)
@@ -82,10 +85,12 @@ pub(crate) fn relabel(
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
+
                 if let Some((reason, fix)) = protection {
                     relabelled_file.refusals.push(Finding { fix: Some(fix.to_owned()), ..refusal(reason) });
                     continue;
                 }
+
                 let reasons = remove_unsafe(
                     &resolved_document,
                     &object,
@@ -94,10 +99,12 @@ pub(crate) fn relabel(
                     &mut labels,
                     &mut annotations,
                 );
+
                 relabelled_file.refusals.extend(reasons.iter().map(|reason| refusal(reason)));
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
+
                 write_metadata(&mut editor, &label_set, &labels, &annotations).context(&context)?;
                 // Other kinds do not replace their running pods when the template changes.
                 if label_set.is_template && ["Deployment", "DaemonSet", "StatefulSet"].contains(&object.kind)
@@ -107,6 +114,7 @@ pub(crate) fn relabel(
             }
         }
     }
+
     if !editor.is_empty() {
         relabelled_file.body = editor.finish().context(context)?;
     }
@@ -136,11 +144,13 @@ fn remove_unsafe<'n>(
             obstacle.is_none()
         });
     }
+
     let current_labels = label_set.labels(values);
     while let Some((key, reason)) = selectors.conflict(label_set, &current_labels, labels) {
         labels.remove(&key);
         reasons.push(reason);
     }
+
     reasons.dedup();
     reasons
 }
@@ -200,6 +210,7 @@ fn write_metadata(
         // Only a pod template can lack metadata, and templates get no annotations.
         return editor.add_entries(label_set.owner, None, &["metadata", "labels"], &entries(labels));
     };
+
     let mut missing_mappings: Vec<(&str, Vec<(String, String)>)> = Vec::new();
     for (kind, desired) in [("labels", labels), ("annotations", annotations)] {
         let Some(mapping_node) = metadata.get(kind) else {
@@ -212,10 +223,12 @@ fn write_metadata(
                 editor.set_scalar(value, text)?;
             }
         }
+
         let new_entries: Vec<_> =
             entries(desired).into_iter().filter(|(key, _)| existing_value(key).is_none()).collect();
         editor.add_entries(mapping_node, None, &[], &new_entries)?;
     }
+
     for (kind, entries) in &missing_mappings {
         editor.add_entries(metadata, None, &[kind], entries)?;
     }

@@ -65,14 +65,17 @@ impl LabelArgs {
             })
             .chain(self.annotations.iter().filter_map(|KeyValue(key, _)| grammar::key_problem(key)))
             .collect();
+
         if !problems.is_empty() {
             return Err(Error::invalid_all("reading arguments", problems));
         }
+
         let pairs = self.labels.iter().chain(&self.annotations);
         for KeyValue(key, _) in pairs.filter(|KeyValue(_, value)| value.is_empty() && !self.allow_empty) {
             let message = format!("the value of {key} is empty: is a variable unset?");
             cli::warn_with_hint(message, "if you mean it, add --allow-empty");
         }
+
         let mut desired_metadata = self
             .image_from
             .as_ref()
@@ -82,6 +85,7 @@ impl LabelArgs {
         desired_metadata
             .labels
             .extend(self.labels.iter().map(|KeyValue(key, value)| (key.clone(), value.clone())));
+
         desired_metadata
             .annotations
             .extend(self.annotations.iter().map(|KeyValue(key, value)| (key.clone(), value.clone())));
@@ -101,8 +105,10 @@ impl LabelArgs {
             let image_result = registries.image(location, None);
             image_result.map_err(|error| registry_options::registry_error(&context, error.code(), error))?
         };
+
         let labels = image.config.iter().flat_map(|config| &config.config.labels);
         let annotations = image.manifest.iter().flat_map(|manifest| &manifest.annotations);
+
         // Labels override annotations, because the config survives every copy of the image.
         let metadata: BTreeMap<_, _> =
             annotations.chain(labels).filter(|(_, text)| !text.is_empty()).collect();
@@ -142,6 +148,7 @@ fn derive_metadata<'t>(lookup: impl Fn(&str) -> Option<&'t str>) -> ImageMetadat
             },
         }
     }
+
     match lookup(OCI_SOURCE_KEY) {
         None => image_metadata.problems.push(format!("the image has no label {OCI_SOURCE_KEY}")),
         Some(text) => {
@@ -162,6 +169,7 @@ mod tests {
             OCI_SOURCE_KEY => Some("https://git.example/shop"),
             _ => None,
         });
+
         let format_map = |map: &BTreeMap<String, String>| {
             map.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
         };

@@ -28,6 +28,7 @@ pub(crate) fn value_problem(value: &str) -> Option<String> {
     if value.is_empty() || is_name(value) {
         return None;
     }
+
     let advice = if let Ok(digest) = value.parse::<Digest>() {
         format!("a digest is too long: use its first digits, {}, or an annotation", &digest.hex()[..12])
     } else if value.contains("://") {
@@ -91,6 +92,7 @@ mod tests {
         for valid in ["", "1.4.2", "a", "v1.2-rc_1"] {
             assert_eq!(value_problem(valid), None, "{valid}");
         }
+
         let digest = Digest::sha256(b"").to_string();
         for (invalid, advice) in [
             (digest.as_str(), "e3b0c44298fc,"),

@@ -40,6 +40,7 @@ pub(crate) fn label_sets<'n>(
     if object.group() == Some("kustomize.config.k8s.io") {
         return Vec::new();
     }
+
     let template_path = object.pod_template_path().filter(|path| !path.is_empty());
     let object_labels = LabelSet {
         target: object.display_name(),
@@ -50,6 +51,7 @@ pub(crate) fn label_sets<'n>(
         immutable_reason: None,
         is_selected: template_path.is_none(),
     };
+
     let template_labels = if with_template {
         template_path.and_then(|path| {
             let owner = values.get_path(object.node, path)?;
@@ -87,11 +89,13 @@ impl<'n> LabelSet<'n> {
         if self.immutable_reason.is_some() {
             return self.immutable_reason;
         }
+
         let mut node = self.owner;
         for step in ["metadata", kind, key] {
             if values.alias_count(node) > 0 {
                 return Some(SHARED_REASON);
             }
+
             match node.get(step) {
                 Some(next) if matches!(next.value, Value::Alias(_)) => return Some(SHARED_REASON),
                 Some(next) if is_placeholder(next) => return Some(PLACEHOLDER_REASON),
@@ -109,6 +113,7 @@ impl<'n> LabelSet<'n> {
                 }
             }
         }
+
         match node.text() {
             None => Some("the current value is not a single text"),
             Some(_) => {

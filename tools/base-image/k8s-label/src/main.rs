@@ -163,6 +163,7 @@ fn run(args: &Args, out: &mut Out) -> Result {
                     Err(error) => return Err(error),
                 }
             }
+
             ensure_any_object(&findings)?;
             cases.extend(findings.iter().map(Into::into));
             out.emit_findings(&findings)
@@ -192,6 +193,7 @@ impl FileReport {
             }
             (Err(error), _) => return Err(error).context(format!("reading {name}")),
         };
+
         let mut report = Self::default();
         let mut has_labels_to_check = false;
         for document in &stream.documents {
@@ -200,12 +202,14 @@ impl FileReport {
                 has_labels_to_check = true;
                 report.findings.push(validate::added_by_kustomize(name, line));
             }
+
             for object in objects(&resolved_document) {
                 if let Some(line) = change::custom_pod_template_line(&resolved_document, &object)
                     && with_template
                 {
                     report.unchecked_pods.push(validate::custom_kind_pods(name, line, &object));
                 }
+
                 report.findings.extend(validate::check_selector_values(name, &resolved_document, &object));
                 for label_set in label_set::label_sets(&resolved_document, &object, with_template) {
                     has_labels_to_check = true;
@@ -215,6 +219,7 @@ impl FileReport {
                         &label_set,
                         require,
                     ));
+
                     report.findings.extend(validate::check_selector_matches_pods(
                         name,
                         &resolved_document,
@@ -224,6 +229,7 @@ impl FileReport {
                 }
             }
         }
+
         if !has_labels_to_check {
             report.findings.push(validate::no_object(name));
         }
@@ -255,12 +261,14 @@ impl EditArgs {
         let reports =
             manifest_files.iter().map(|text| FileReport::from_text(&text.name, text.body(), &[], *template));
         let reports = reports.collect::<Result<Vec<_>>>()?;
+
         // An object without labels has no findings, but a file without objects has one.
         if reports.iter().all(|report| !report.findings.is_empty()) {
             ensure_any_object(
                 &reports.iter().flat_map(|report| report.findings.clone()).collect::<Vec<_>>(),
             )?;
         }
+
         let mut selectors = Selectors::default();
         for manifest in &manifest_files {
             for document in
@@ -269,6 +277,7 @@ impl EditArgs {
                 selectors.add(&manifest.name, &ResolvedDocument::new(&document.root));
             }
         }
+
         let desired_metadata = self.label_args.resolve()?;
         let mut file_edits = Vec::new();
         let mut refusals = Vec::new();
@@ -281,6 +290,7 @@ impl EditArgs {
             restarted_workloads.extend(relabelled_file.restarted_workloads);
             file_edits.extend(manifest.edit(&relabelled_file.body));
         }
+
         if is_label_missing {
             ci_options::manifests::report_refused(&refusals, out)?;
             return Ok(Answer::No);
@@ -288,6 +298,7 @@ impl EditArgs {
         if !restarted_workloads.is_empty() {
             cli::warn(format!("applying this restarts the pods of: {}", restarted_workloads.join(", ")));
         }
+
         let edit_status = plan_or_apply(&file_edits, out)?;
         Ok(if ci_options::manifests::report_refused(&refusals, out)? == Answer::Yes {
             edit_status

@@ -77,6 +77,7 @@ impl Selectors {
         if objects.is_empty() {
             self.search(values, values.root, file, false);
         }
+
         for object in &objects {
             self.search(
                 values,
@@ -84,6 +85,7 @@ impl Selectors {
                 &object.display_name(),
                 object.group().is_none() && object.kind == "Service",
             );
+
             for label_set in label_sets(values, object, true).iter().filter(|label_set| label_set.is_pod) {
                 let labels = label_set.labels(values);
                 // The API server defaults this selector to the labels of the pods.
@@ -100,6 +102,7 @@ impl Selectors {
                         is_service: false,
                     });
                 }
+
                 self.pods.push(labels);
             }
         }
@@ -111,6 +114,7 @@ impl Selectors {
                 self.selectors.push(Selector { owner: owner.to_owned(), requirements, tokens, is_service });
             }
         };
+
         let mut stack = vec![root];
         while let Some(node) = stack.pop() {
             let labels = values.get(node, "matchLabels").map(|labels| equality_requirements(values, labels));
@@ -118,10 +122,12 @@ impl Selectors {
                 .items(node, "matchExpressions")
                 .filter_map(|item| parse_match_expression(values, item));
             add_selector(labels.into_iter().flatten().chain(expressions).collect(), Vec::new());
+
             // Istio routes to the pods that have the labels of a subset.
             for labels in values.items(node, "subsets").filter_map(|subset| values.get(subset, "labels")) {
                 add_selector(equality_requirements(values, labels), Vec::new());
             }
+
             for (_, value) in node.entries().iter().filter(|(key, _)| key.text().is_some_and(is_selector)) {
                 let value = values.resolve_alias(value);
                 let labels =
@@ -146,6 +152,7 @@ impl Selectors {
         for selector in &self.selectors {
             let owner = &selector.owner;
             let is_lost = label_set.is_selected && selector.matches(before) && !selector.matches(&new_labels);
+
             // A Service without pods may be waiting for this label.
             let is_captured = selector.is_service
                 && label_set.is_pod
@@ -171,6 +178,7 @@ impl Selectors {
                 return Some((key.clone(), reason));
             }
         }
+
         None
     }
 }
@@ -223,6 +231,7 @@ mod tests {
         for document in &stream.documents {
             selectors.add("f", &ResolvedDocument::new(&document.root));
         }
+
         let resolved_document = ResolvedDocument::new(&stream.documents[0].root);
         let label_set = label_sets(&resolved_document, &objects(&resolved_document)[0], true).remove(0);
         selectors

@@ -42,6 +42,7 @@ pub(crate) fn check_labels(
         finding.fix(format!("`k8s-label apply{template}` with --set {key}=VALUE"));
         Finding { want: Some(key.clone()), why: format!("{key} is missing"), ..finding }
     });
+
     let invalid_findings = entries_in_order(values, labels).filter_map(|(key, label_value)| {
         let reason = match label_value.text() {
             None => "a label must be a single text".to_owned(),
@@ -50,6 +51,7 @@ pub(crate) fn check_labels(
             }
             Some(text) => grammar::key_problem(key).or_else(|| grammar::value_problem(text))?,
         };
+
         let mut finding = LABEL_VALUE_RULE.finding(&label_set.target, Status::Fail);
         finding
             .file(file)
@@ -97,6 +99,7 @@ pub(crate) fn check_selector_matches_pods(
     } else {
         None
     };
+
     let labels = values.get_path(label_set.owner, &["metadata", "labels"]);
     let mismatch_findings = entries_in_order(values, selector_labels).filter_map(|(key, value)| {
         let value = value.text()?;
@@ -104,9 +107,11 @@ pub(crate) fn check_selector_matches_pods(
         if pod_value == Some(value) {
             return None;
         }
+
         let mut finding =
             LABEL_VALUE_RULE.finding(&label_set.target, Status::Fail).with_expected(format!("{key}={value}"));
         finding.file(file).line(labels.map_or(label_set.line, |labels| labels.line));
+
         let reason = format!("spec.selector requires {key}={value}, which the pods do not have");
         Some(Finding {
             why: reason,

@@ -99,6 +99,7 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
         let outcome = Outcome::not_applicable("a running machine has its own");
         return vec![build_finding(rule, target, outcome)];
     }
+
     let (mut outcomes, access_error) = facts.system.track_access(|| {
         if rule.required_paths.is_empty() || rule.required_paths.iter().any(|path| facts.system.exists(path))
         {
@@ -107,11 +108,13 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
             vec![Outcome::not_applicable(format!("no {}", rule.required_paths.join(" or ")))]
         }
     });
+
     // A violation may be in the part that could not be read.
     if let Some(reason) = access_error {
         outcomes.retain(|outcome| matches!(outcome.status, Status::Fail | Status::Warn));
         outcomes.push(Outcome::unknown(reason));
     }
+
     let dependency = in_use::dependency(&rule.check, facts);
     for (outcome, reason) in outcomes.iter_mut().zip(dependency.iter().cycle()) {
         if outcome.status == Status::Fail {
@@ -129,6 +132,7 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
             outcome.note = Some(note);
         }
     }
+
     let may_remediate = !rule.remediate_unless.iter().any(|path| facts.system.exists(path));
     // A record cannot carry a file name that is not UTF-8.
     let has_exact_path = |outcome: &Outcome| {
@@ -179,6 +183,7 @@ fn build_finding(rule: &Rule, target: &str, outcome: Outcome) -> AuditFinding {
         (Some(note), _) => format!("{}; {note}", rule.rationale),
         (None, _) => rule.rationale.clone(),
     };
+
     AuditFinding {
         finding: Finding {
             tool: "os-audit".to_owned(),

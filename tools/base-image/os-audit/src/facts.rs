@@ -151,6 +151,7 @@ impl<'a> Facts<'a> {
                 }
                 versions.extend(contents.packages.into_iter().map(|package| (package.name, package.version)));
             }
+
             Ok(if paths.is_empty() { None } else { Some(versions) })
         });
         cached_packages.as_ref().map(Option::as_ref).map_err(Clone::clone)
@@ -192,6 +193,7 @@ impl<'a> Facts<'a> {
                     }
                 }
             }
+
             links
         });
         cached_links.get(unit)
@@ -206,6 +208,7 @@ impl<'a> Facts<'a> {
 /// binary also names older versions, whose bugs it works around.
 fn openssh_version(binary: &[u8]) -> Option<(u32, u32)> {
     const VERSION_PREFIX: &[u8] = b"OpenSSH_";
+
     let mut unscanned_bytes = binary;
     let mut newest_version = None;
     while let Some(start) = unscanned_bytes.iter().position(|byte| *byte == b'O') {
@@ -219,6 +222,7 @@ fn openssh_version(binary: &[u8]) -> Option<(u32, u32)> {
         }
         unscanned_bytes = &unscanned_bytes[1..];
     }
+
     newest_version
 }
 

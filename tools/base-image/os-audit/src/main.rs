@@ -170,9 +170,11 @@ fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             facts.file_rules.push(access.clone());
         }
     }
+
     rules.retain(|rule| {
         (args.only.is_empty() || args.only.contains(&rule.id)) && !args.skip.contains(&rule.id)
     });
+
     let mut findings: Vec<_> =
         rules.iter().flat_map(|rule| checks::evaluate(rule, &target, &facts)).collect();
     if let Some(root) = &args.root {
@@ -184,10 +186,12 @@ fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             result.finding.fix = Some(fix.clone());
         }
     }
+
     cases.extend(findings.iter().map(|result| TestCase::from(&result.finding)));
     for result in &findings {
         out.emit(result)?;
     }
+
     let summary = summarize(args, target, &facts, &findings);
     out.emit(&summary)?;
     if summary.not_applicable == findings.len() as u64 {
@@ -211,6 +215,7 @@ fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
             }
         }
     }
+
     rules.retain(|rule| rule.profiles.contains(&args.profile));
     let unknown_rule =
         args.only.iter().chain(&args.skip).find(|name| rules.iter().all(|rule| rule.id != **name));
@@ -229,6 +234,7 @@ fn open_system(args: &Args) -> cli::Result<(String, System)> {
         let image = location.open_image(None).context(&context)?;
         return Ok((location.to_string(), System::from_image(&image).context(context)?));
     }
+
     if let Some(root) = &args.root {
         let name = root.display().to_string();
         let system = System::from_tree(root).context(format!("reading {name}"))?;
@@ -239,6 +245,7 @@ fn open_system(args: &Args) -> cli::Result<(String, System)> {
         }
         return Ok((name, system));
     }
+
     Ok((cli::host_name(None)?, System::from_host().context("reading this machine")?))
 }
 
@@ -246,6 +253,7 @@ fn summarize(args: &Args, target: String, facts: &Facts, findings: &[AuditFindin
     let count_status =
         |status| findings.iter().filter(|result| result.finding.status == status).count() as u64;
     let distro = facts.release().ok().flatten();
+
     Audit {
         target,
         place: facts.system.origin,

@@ -291,6 +291,7 @@ pub(crate) fn node_prep_rules() -> Vec<Rule> {
         required_paths: Vec::new(),
         check,
     };
+
     let sysctl_rules = node::REQUIRED_SYSCTLS.iter().map(|parameter| {
         let sysctl_value = parameter.value.to_string();
         let constraint = match parameter.min {
@@ -305,6 +306,7 @@ pub(crate) fn node_prep_rules() -> Vec<Rule> {
         let id = format!("node-{}", key.replace(['.', '_'], "-"));
         rule(id, parameter.reason, Check::Sysctl { key, value: constraint })
     });
+
     let module_rules = node::REQUIRED_MODULES.iter().map(|(name, rationale)| {
         let check = Check::Module { name: (*name).to_owned(), is_required: true };
         rule(format!("node-module-{}", name.replace('_', "-")), rationale, check)
@@ -332,10 +334,12 @@ mod tests {
             ..ValueConstraint::default()
         };
         assert!(any_of(&["no", "prohibit-password"]).accepts("No") && !any_of(&["no"]).accepts("yes"));
+
         let bounded_constraint =
             ValueConstraint { min: Some(1), max: Some(60), ..ValueConstraint::default() };
         let results = ["1", "60", "1m", "0", "2m", "x"].map(|value| bounded_constraint.accepts(value));
         assert_eq!(results, [true, true, true, false, false, false]);
+
         let without_3des =
             ValueConstraint { forbidden_items: vec!["3des-cbc".into()], ..ValueConstraint::default() };
         let results = ["aes128-ctr", "aes128-ctr,3des-cbc", "+3des-cbc", "-3des-cbc"]

@@ -121,6 +121,7 @@ impl System {
                 self.note_access(&resolved_path);
                 resolved_path.push('/');
             }
+
             resolved_path.push_str(&component);
             if let Some(Node { kind: NodeKind::Link(target), .. }) = self.nodes.get(&resolved_path) {
                 symlink_count += 1;
@@ -131,6 +132,7 @@ impl System {
                 pending_components.extend(reversed_components(target));
             }
         }
+
         let node = self.nodes.get(&resolved_path)?;
         Some((format!("/{resolved_path}"), node))
     }
@@ -155,6 +157,7 @@ impl System {
         if let Some(content) = stored_content.clone().or_else(cached_content) {
             return Ok(Some(content));
         }
+
         let Some(root) = &self.root else {
             return Err(format!("{resolved_path} was not kept while the image was read"));
         };
@@ -234,6 +237,7 @@ pub(crate) mod tests {
         for path in ["/etc/os-release", "/lib/os-release", "/etc/../lib/./os-release"] {
             assert_eq!(system.read_text(path).unwrap().as_deref(), Some("ID=x\n"), "{path}");
         }
+
         assert!(!system.exists("/etc/out") && !system.exists("/etc/loop") && !system.exists("/etc/none"));
         assert_eq!(system.read_link("/etc/out"), Some("../../../../../../etc/passwd"));
         assert_eq!(system.find("/lib/os-release").unwrap().0, "/usr/lib/os-release");

@@ -59,10 +59,12 @@ impl LiveSettings for TreeSettings {
         if is_kernel_setting(name) {
             return if self.is_running { Kernel.write(name, value) } else { Ok(()) };
         }
+
         let Some((mode, user, group)) = value.and_then(parse_value) else { return Ok(()) };
         let path = self.resolve(name)?;
         let metadata = fs::symlink_metadata(&path);
         let has_owner = metadata.is_ok_and(|metadata| (metadata.uid(), metadata.gid()) == (user, group));
+
         // chown clears the setuid bit, so the mode is set last.
         let chown_result = if has_owner { Ok(()) } else { chown(&path, Some(user), Some(group)) };
         let chmod_result =
@@ -93,6 +95,7 @@ fn reload_sshd() -> Result<(), SettingError> {
             return run_command(Command::new("systemctl").args(["reload", unit]));
         }
     }
+
     Ok(())
 }
 
@@ -103,6 +106,7 @@ fn run_command(command: &mut Command) -> Result<(), SettingError> {
     if output.exit == ProcessExit::Code(0) {
         return Ok(());
     }
+
     let stderr = String::from_utf8_lossy(&output.stderr);
     Err(live_error(
         FaultKind::Unavailable,
@@ -123,9 +127,11 @@ mod tests {
         let tree = tempfile::tempdir().unwrap();
         fs::create_dir(tree.path().join("d")).unwrap();
         fs::set_permissions(tree.path().join("d"), Permissions::from_mode(0o2775)).unwrap();
+
         let settings = TreeSettings::new(tree.path().to_owned(), false);
         let original_value = settings.read("/d").unwrap().unwrap();
         assert!(original_value.starts_with("2775 "));
+
         let stricter_value = original_value.replace("2775", "0700");
         settings.write("/d", Some(&stricter_value)).unwrap();
         assert_eq!(settings.read("/d").unwrap(), Some(stricter_value));

@@ -31,6 +31,7 @@ pub(crate) fn set_line(text: &str, key: &str, separator: &str, value: &str) -> S
     let Some(index) = lines.iter().rposition(|line| has_key(line)) else {
         return append_line(text, &new_line);
     };
+
     let new_lines = lines.iter().enumerate().map(|(number, line)| {
         if number == index {
             let line_ending = &line[line.trim_end_matches(['\r', '\n']).len()..];
@@ -103,6 +104,7 @@ pub(crate) fn remove_word(text: &str, word: &str, line_filter: Option<&str>) -> 
         if !is_selected || !tokens().any(|token| token == word) {
             return line.to_owned();
         }
+
         let mut edited_line = String::new();
         let mut unscanned_text = line;
         while let Some(start) = unscanned_text.find(word) {
@@ -117,6 +119,7 @@ pub(crate) fn remove_word(text: &str, word: &str, line_filter: Option<&str>) -> 
             });
             unscanned_text = after;
         }
+
         edited_line + unscanned_text
     });
     lines.collect()
@@ -131,6 +134,7 @@ pub(crate) fn add_mount_options(text: &str, path: &str, options: &[String]) -> S
     if !has_entry && path == SHARED_MEMORY {
         return add_mount_options(&append_line(text, "tmpfs /dev/shm tmpfs nosuid,nodev 0 0"), path, options);
     }
+
     let lines = text.split_inclusive('\n').map(|line| {
         let fstab_fields: Vec<&str> = line.split_whitespace().collect();
         if line.trim_start().starts_with('#')
@@ -139,10 +143,12 @@ pub(crate) fn add_mount_options(text: &str, path: &str, options: &[String]) -> S
         {
             return line.to_owned();
         }
+
         let is_present =
             |option: &&String| fstab_fields.get(3).is_some_and(|present| fstab::has_option(present, option));
         let added_options: String =
             options.iter().filter(|option| !is_present(option)).map(|option| format!(",{option}")).collect();
+
         // Append to the options field or, if there is none, after the type.
         let (field, defaults) =
             fstab_fields.get(3).map_or((fstab_fields[2], " defaults"), |field| (field, ""));
@@ -175,6 +181,7 @@ mod tests {
             "[Journal]\nStorage=persistent\n[X]\nStorage=1\n"
         );
         assert_eq!(set_storage("[Journal]\nA=1\n"), "[Journal]\nA=1\nStorage=persistent\n");
+
         let apt = set_value("A::B \"1\";\n", SettingSyntax::Apt, None, "A::B", "0");
         assert_eq!(apt, "A::B \"0\";\n");
         let shared_line_config = "A::B \"1\"; C \"2\";\nA::BC \"3\";\n";

@@ -69,10 +69,12 @@ impl Findings {
                         );
                         return Err(cli::Error::invalid(format!("reading {input}"), reason));
                     }
+
                     summary = Some(audit);
                 }
             }
         }
+
         let Some(audit) = summary else {
             let reason = "no record `audit` ends the findings: os-audit failed, or was cut off";
             return Err(cli::Error::invalid(format!("reading {input}"), reason));
@@ -101,6 +103,7 @@ impl Findings {
             }
             _ => {}
         }
+
         let system = StagedSystem::open(destination)?;
         let audited_root = root.as_ref().unwrap_or(target);
         let release = system.read_text("/etc/os-release").context("reading the release")?;
@@ -149,6 +152,7 @@ impl Fix {
             }
             _ => {}
         }
+
         Ok(Self { finding, remedy })
     }
 
@@ -207,6 +211,7 @@ fn validate(remedy: &Remedy) -> Result<()> {
         Remedy::Word { path, word, .. } => (path, vec![word]),
         Remedy::Mount { path, options } => (path, options.iter().map(String::as_str).collect()),
     };
+
     if !path.starts_with('/') {
         return Err(Error::invalid(format!("`{path}` is not an absolute path")));
     }

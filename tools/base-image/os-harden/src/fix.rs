@@ -51,6 +51,7 @@ pub(crate) fn stage<'a>(before: &StagedSystem, fixes: &'a [Fix]) -> cli::Result<
             staging.fixes.push(fix);
         }
     }
+
     Ok(staging)
 }
 
@@ -122,6 +123,7 @@ fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
             })?;
         }
     }
+
     Ok(())
 }
 
@@ -136,9 +138,11 @@ fn set_parameter(tree: &mut StagedSystem, key: &str, requirement: &Requirement) 
         configured_values.chain(running_value.as_deref()).find(|value| requirement.accepts(value));
     let new_value = passing_value.unwrap_or(requirement.target_value);
     tree.edit(SYSCTL_DROP_IN, 0o644, |text| edit::set_line(&with_header(text), key, " = ", new_value))?;
+
     if running_value.as_ref().is_some_and(|new_value| !requirement.accepts(new_value)) {
         tree.set_running_parameter(key, new_value);
     }
+
     loop {
         let parameters = SysctlParameters::read(tree)?;
         let mut assignments = parameters.effective_assignments(key).into_iter();
@@ -168,6 +172,7 @@ fn set_sshd_keyword(
     if is_extension || !requirement.accepts(value) {
         return Ok(());
     }
+
     let mut with_drop_in = tree.clone();
     with_drop_in.edit(SSHD_DROP_IN, 0o600, |text| edit::set_line(&with_header(text), keyword, " ", value))?;
     if hardening::sshd::read_directives(&with_drop_in)?
@@ -179,6 +184,7 @@ fn set_sshd_keyword(
         let existing_config = tree.read_text(hardening::sshd::config_path(tree))?.unwrap_or_default();
         tree.edit(sshd::CONFIG_PATHS[0], 0o600, |_| format!("{keyword} {value}\n{existing_config}"))?;
     }
+
     loop {
         let config = hardening::sshd::Config::read(tree)?;
         match sshd::effective(&config.directives, &lowercase_keyword) {
@@ -195,6 +201,7 @@ fn set_key(tree: &mut StagedSystem, key: &ConfigKey, requirement: &Requirement) 
     let apply_setting = |text: &str| edit::set_value(text, key.form, key.section, key.name, &new_value);
     let edited_file = key.file_to_edit();
     tree.edit(&edited_file, 0o644, apply_setting)?;
+
     while let Some(effective_setting) = key.read(tree)? {
         if requirement.accepts(&effective_setting.text) || effective_setting.file == edited_file {
             break;
@@ -205,6 +212,7 @@ fn set_key(tree: &mut StagedSystem, key: &ConfigKey, requirement: &Requirement) 
         }
         tree.edit(&effective_setting.file, 0o644, |text| edit::comment_out(text, effective_setting.line))?;
     }
+
     Ok(())
 }
 

@@ -59,9 +59,11 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
             Vec::new(),
         );
     }
+
     if daemon::has_host_key(&before) && !daemon::has_host_key(&after) && after.tree.is_running() {
         return refuse("sshd would have no usable host key: add one first", Vec::new());
     }
+
     // Any user can run su. Where administrators use sudo, the others are unlikely to know root's password.
     let should_count_su = !before
         .accounts()
@@ -76,6 +78,7 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
     if affected_users.is_empty() {
         return Verdict::default();
     }
+
     let best_confidence = new_logins.confidence_by_login.values().max();
     if best_confidence < Some(&Confidence::Unverified) {
         let with_pam = sshd::parse("", "UsePAM yes\nKbdInteractiveAuthentication no", &mut |_| Vec::new());
@@ -91,6 +94,7 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
         };
         return refuse(advice, new_logins.rejections.into_iter().collect());
     }
+
     let remaining_logins = || {
         new_logins.confidence_by_login.iter().filter(|(_, confidence)| **confidence >= Confidence::Unverified)
     };
@@ -98,6 +102,7 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
         affected_users.into_iter().filter(|user| !remaining_logins().any(|((name, _), _)| name == *user));
     let mut warnings: Vec<_> =
         locked_out_users.map(|user| format!("{user} will no longer get a root shell over SSH")).collect();
+
     if best_confidence == Some(&Confidence::Unverified) {
         let logins: Vec<_> =
             remaining_logins().map(|((user, method), _)| format!("{user} by {method}")).collect();
@@ -115,12 +120,14 @@ impl Logins {
         if host.tree.masks_unit("ssh") {
             return logins;
         }
+
         for account in host.accounts() {
             let Some(privilege) =
                 privilege::find_privilege(host, &account, should_count_su, &mut logins.rejections)
             else {
                 continue;
             };
+
             for session in daemon::sessions(host, &account) {
                 match check_admission(host, &account, &session) {
                     Ok(confidence) => {
@@ -134,6 +141,7 @@ impl Logins {
                 }
             }
         }
+
         for (method, confidence) in directory::logins(host) {
             logins.add("directory users (/etc/nsswitch.conf)", method, confidence);
         }
@@ -153,6 +161,7 @@ impl Logins {
         if !["yes", "prohibit-password", "without-password"].contains(&root_login.as_str()) {
             return;
         }
+
         let keys =
             keys::find_credentials(host, account, session, privilege.needs_terminal, &mut self.rejections);
         let password_confidence = if root_login == "yes" {
@@ -176,6 +185,7 @@ impl Logins {
         } else {
             None
         };
+
         for method_list in session.required_methods() {
             // Each `publickey` of a list needs another key.
             let mut unused_keys = keys.iter();
@@ -197,6 +207,7 @@ impl Logins {
                 "hostbased" => Some(Confidence::Doubtful),
                 _ => None,
             };
+
             let Some(confidence) = method_list.split(',').map(method_confidence).min().flatten() else {
                 continue;
             };
@@ -218,6 +229,7 @@ fn check_admission(host: &Host, account: &Account, session: &Session) -> Result<
     if account.expiry == Expiry::Account {
         return Err("the account has expired");
     }
+
     let confidence = session.check_admission()?;
     if session.is_enabled("usepam") {
         Ok(pam::check_admission(host, account, &session.client)?.min(confidence))

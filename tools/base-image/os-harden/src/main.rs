@@ -186,11 +186,13 @@ fn plan(options: &HardenArgs, format: Option<ExportFormat>, out: &mut Out) -> cl
     if let Some(error) = fix::find_outdated(&original_system, &findings.fixes)? {
         return Err(error);
     }
+
     let staging = fix::stage(&original_system, &findings.fixes)?;
     let verdict = guard::check(&original_system, &staging.fixed_system, SystemTime::now());
     if !report_lockout(&verdict, out)? {
         return Ok(Answer::No);
     }
+
     let ineffective_findings = still_failing(&findings.fixes, &staging.fixed_system)?;
     let status = if let Some(format) = format {
         let script_text = match format {
@@ -203,6 +205,7 @@ fn plan(options: &HardenArgs, format: Option<ExportFormat>, out: &mut Out) -> cl
         let plan_status = plan_apply::plan(&tree, &staging.fixed_system.desired_state(), out)?;
         if out.emit_findings(&ineffective_findings)? == Answer::Yes { plan_status } else { Answer::No }
     };
+
     report_remaining(
         &format!("{} to fix", staging.fixes.len()),
         &[ineffective_findings, findings.manual_fixes].concat(),
@@ -224,10 +227,12 @@ fn apply(options: &HardenArgs, journals_to_keep: usize, out: &mut Out) -> cli::R
             out.emit_findings([interruption_finding])
         };
     }
+
     let staging = fix::stage(&original_system, &findings.fixes)?;
     if !report_lockout(&guard::check(&original_system, &staging.fixed_system, SystemTime::now()), out)? {
         return Ok(Answer::No);
     }
+
     let desired_state = staging.fixed_system.desired_state();
     let file_plan = tree.plan(&desired_state).context("comparing")?;
     plan_apply::apply(&tree, &desired_state, journals_to_keep, out)?;
@@ -235,6 +240,7 @@ fn apply(options: &HardenArgs, journals_to_keep: usize, out: &mut Out) -> cli::R
     let mut failing_findings = still_failing(&findings.fixes, &original_system)?;
     let is_fixed = |fix: &&&Fix| !failing_findings.contains(&fix.ineffective_finding());
     let fixed_count = staging.fixes.iter().filter(is_fixed).count();
+
     // An audit of the half-changed tree has no findings for the changes that the rollback reverted.
     let is_reapplied = |old: &Change| {
         file_plan.changes().any(|new| new.path == old.path && new.after_sha256 == old.before_sha256)
@@ -242,6 +248,7 @@ fn apply(options: &HardenArgs, journals_to_keep: usize, out: &mut Out) -> cli::R
     if !rolled_back_changes.iter().all(is_reapplied) {
         failing_findings.push(interruption_finding);
     }
+
     let status = out.emit_findings(&failing_findings)?;
     report_remaining(&format!("{fixed_count} fixed"), &[failing_findings, findings.manual_fixes].concat());
     Ok(status)
@@ -260,6 +267,7 @@ fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
             changes.extend(recovered_change.changes);
         }
     }
+
     for change in &changes {
         out.emit(change)?;
     }

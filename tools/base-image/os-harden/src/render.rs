@@ -47,6 +47,7 @@ impl Task {
         let is_debian =
             ["/lib", "/usr/lib"].iter().any(|lib| tree.exists(&format!("{lib}/systemd/system/ssh.service")));
         let has_openrc = InitSystem::detect(tree) == InitSystem::OpenRc;
+
         match self {
             Self::Parameters if has_openrc => {
                 Some("sysctl -q -p /etc/sysctl.d/99-zz-bareplane-hardening.conf")
@@ -72,6 +73,7 @@ pub(crate) fn shell(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<St
     for (task, commands) in &tasks {
         script += &format!("\n# {}\n{}\n", task.name(), commands.join("\n"));
     }
+
     let reloads: String = tasks
         .keys()
         .filter_map(|task| task.reload_command(tree))
@@ -91,6 +93,7 @@ pub(crate) fn ansible(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<
     if tasks.is_empty() {
         return playbook + "  tasks: []\n";
     }
+
     playbook += "  vars:\n    os_harden_functions: !unsafe |\n";
     playbook.extend(SHELL_FUNCTIONS.lines().map(|line| format!("{}\n", format!("      {line}").trim_end())));
     playbook += "  tasks:\n";
@@ -108,6 +111,7 @@ pub(crate) fn ansible(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<
       changed_when: os_harden_result.stdout != ""
 "#;
     }
+
     for command in tasks.keys().filter_map(|task| task.reload_command(tree)) {
         playbook += &format!(
             "    - name: {command}\n      ansible.builtin.command:\n        cmd: {command}\n        removes: {}\n",
@@ -134,6 +138,7 @@ fn group_by_task(
             commands.push(command);
         }
     }
+
     tasks
 }
 
@@ -147,6 +152,7 @@ fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
                 if owner.is_none() { required_directory_owner(tree, path, forbidden_bits) } else { None };
             let forbidden_bits = format!("{forbidden_bits:04o}");
             let sticky = format!("{sticky:o}");
+
             (
                 Task::Files,
                 shell_call(

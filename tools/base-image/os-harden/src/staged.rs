@@ -65,6 +65,7 @@ impl StagedSystem {
         if self.contents.get(&path) == Some(&None) {
             return None;
         }
+
         self.stats.get(&path).copied().or_else(|| {
             let metadata = fs::metadata(self.machine.resolve(&path)?).ok()?;
             Some(Stat {
@@ -168,6 +169,7 @@ impl StagedSystem {
             let file = DesiredEntry::file(path, text.as_str(), stat.mode).owned_by((stat.user, stat.group));
             if *path == shadow_path { file.secret() } else { file }
         });
+
         let masks = self
             .masked_units
             .iter()
@@ -176,11 +178,13 @@ impl StagedSystem {
         let stats = stats.map(|(path, stat)| {
             DesiredEntry::setting(path, Some(&access::format_value(stat.mode, (stat.user, stat.group))))
         });
+
         let service_stops = self
             .masked_units
             .iter()
             .filter(|_| self.is_running())
             .map(|unit| DesiredEntry::setting(format!("service {unit}"), None));
+
         let parameters =
             self.kernel_parameters.iter().map(|(path, value)| DesiredEntry::setting(path, Some(value)));
         files.chain(masks).chain(stats).chain(service_stops).chain(parameters).collect()
@@ -206,6 +210,7 @@ impl Files for StagedSystem {
                 };
             }
         }
+
         Vec::from_iter(names)
     }
 

@@ -144,12 +144,14 @@ pub(crate) fn change_since_audit(tree: &StagedSystem, fix: &Fix) -> Result<Optio
             audited_mode.zip(tree.stat(path)).filter(|(old, new)| new.mode & !(old | STICKY_BIT) != 0);
         return Ok(modes.map(|(old, new)| format!("{path} had mode {old:04o}, and now has {:04o}", new.mode)));
     }
+
     let is_runtime_value = finding.file.as_ref().is_some_and(|file| file.starts_with("/proc/"));
     let Some((old_value, new_value)) =
         audited_value.filter(|_| !is_runtime_value).zip(current_value(tree, remedy)?)
     else {
         return Ok(None);
     };
+
     let is_same = new_value == old_value
         || (matches!(remedy, Remedy::Mount { .. }) && new_value.starts_with(old_value));
     if is_same {

@@ -34,11 +34,13 @@ impl EditArgs {
         if self.rules.policy.is_none() && !self.pin {
             return Err(Error::invalid("reading arguments", "nothing to change: use --policy or --pin"));
         }
+
         let manifest_files = self.files.read_to_edit()?;
         // Fail on an invalid file before querying a registry or changing anything.
         for manifest in &manifest_files {
             FileReport::from_text(&manifest.name, manifest.body(), &self.rules)?;
         }
+
         crate::check_files(&manifest_files, &self.rules)?;
         let mut resolver = if self.pin { Some(DigestResolver::new(&self.registries)?) } else { None };
         let mut file_edits = Vec::new();
@@ -52,6 +54,7 @@ impl EditArgs {
             );
             file_edits.extend(manifest.edit(&body));
         }
+
         let edit_status = plan_or_apply(&file_edits, out)?;
         is_compliant &= ci_options::manifests::report_refused(&refusals, out)? == Answer::Yes;
         Ok(if is_compliant { edit_status } else { Answer::No })
@@ -71,9 +74,11 @@ impl EditArgs {
             refusals.push(rules::refused_change(&manifest.name, line, &manifest.name, reason));
             return Ok(manifest.body().to_owned());
         };
+
         let protection = manifest.protection();
         let mut templates = manifest.path().filter(|_| self.pin).map_or_default(Templates::for_values_file);
         templates.add(&manifest.name, manifest.body(), None);
+
         let mut editor = Editor::new(&stream);
         for document in &stream.documents {
             let resolved_document = ResolvedDocument::new(&document.root);
@@ -90,18 +95,21 @@ impl EditArgs {
                     }
                     _ => None,
                 };
+
                 if let Some((reason, fix)) = protection {
                     if unpinned_reference.is_some() || self.new_policy(image, None).is_some() {
                         refusals.push(Finding { fix: Some(fix.to_owned()), ..refusal(reason) });
                     }
                     continue;
                 }
+
                 let mut pinned_digest = None;
                 if let (Some(reference), Some(resolver)) = (unpinned_reference, resolver.as_mut()) {
                     let target = reference
                         .tag
                         .as_ref()
                         .map(|_| DigestTarget::find(image, &images, &resolved_document, &templates));
+
                     match target.unwrap_or_else(|| Err("no tag is written here".to_owned())) {
                         Ok(target) => {
                             let digest = resolver.digest(&reference)?;
@@ -109,6 +117,7 @@ impl EditArgs {
                                 .set_scalar(target.node, &target.text_with_digest(&digest))
                                 .context(&context)?;
                             pinned_digest = Some(digest);
+
                             if target.is_unchecked {
                                 let warning =
                                     "the digest is added to the tag, whose templates were not found";
@@ -123,6 +132,7 @@ impl EditArgs {
                         Err(reason) => refusals.push(refusal(&format!("not pinned: {reason}"))),
                     }
                 }
+
                 match self.new_policy(image, pinned_digest.as_ref()) {
                     Some(_) if image.policy_node.is_some_and(is_placeholder) => {
                         refusals
@@ -133,6 +143,7 @@ impl EditArgs {
                 }
             }
         }
+
         if editor.is_empty() { Ok(manifest.body().to_owned()) } else { editor.finish().context(&context) }
     }
 
@@ -159,12 +170,14 @@ fn warn_about_remaining(file: &str, findings: &[Finding]) -> bool {
     for finding in &problems {
         ci_options::manifests::warn_finding(finding);
     }
+
     // Combine these into one warning, because a chart can have dozens.
     if !unknown_policies.is_empty() {
         let lines: Vec<_> =
             unknown_policies.iter().filter_map(|finding| finding.line).map(|line| line.to_string()).collect();
         cli::warn(format!("{file} line {}: no policy written here: it is set elsewhere", lines.join(", ")));
     }
+
     let violates_options = |finding: &&Finding| {
         finding.check == "read" || finding.status == Status::Fail && finding.check != "moving-tag"
     };
@@ -184,6 +197,7 @@ fn write_policy(
     if let Some(node) = image.policy_node {
         return editor.set_scalar(node, policy.as_str());
     }
+
     // Insert after the image's key, unless that key was merged in from another mapping.
     let is_in_this_map =
         |node: &&Node| image.mapping.entries().iter().any(|(_, value)| value.range == node.range);

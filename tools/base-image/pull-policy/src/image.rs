@@ -126,6 +126,7 @@ impl Image<'_> {
             }
             None => {}
         }
+
         // Mirrors `pkg/apis/core/v1/defaults.go` in `k8s.io/kubernetes`: the tag decides even if there is a
         // digest, and a digest alone does not imply `latest`.
         match self.parse_name() {
@@ -198,6 +199,7 @@ mod tests {
         ] {
             assert_eq!(policy(name, false).as_deref(), Some(expected), "{name}");
         }
+
         assert_eq!(policy("nginx", true).as_deref(), Some("IfNotPresent"));
         assert_eq!(policy("nginx:latest", true).as_deref(), Some("Always"));
     }

@@ -156,6 +156,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                     .filter(|finding| finding.check == "read")
                     .for_each(ci_options::manifests::warn_finding);
             }
+
             Ok(Answer::from(reports.iter().all(|report| !report.is_partial())))
         }
         Command::Check { rules, junit, files } => junit.report("pull-policy", |cases| {
@@ -182,6 +183,7 @@ fn check_files(manifest_files: &[ManifestFile], rules: &Rules) -> cli::Result<Ve
         let names: Vec<_> = manifest_files.iter().map(|text| text.name.as_str()).collect();
         return Err(Error::invalid(format!("reading {}", names.join(", ")), "no image in it"));
     }
+
     let is_used = |pod_path: &&PodPath| reports.iter().any(|report| report.kinds.contains(&pod_path.kind));
     for pod_path in rules.places.iter().filter(|pod_path| !is_used(pod_path)) {
         cli::warn(format!("--path {}=…: no object of this kind", pod_path.kind));

@@ -10,6 +10,7 @@ pub(crate) fn rendered_if_different(node: &Node) -> Option<String> {
     let scientific_text = format!("{number:e}");
     let (digits, exponent) = scientific_text.split_once('e')?;
     let exponent: i32 = exponent.parse().ok()?;
+
     // Format like Go's `%v` for floats. Helm reads all numbers in values as floats.
     let rendered_text = if (-4..6).contains(&exponent) {
         number.to_string()

@@ -23,6 +23,7 @@ impl DigestResolver {
         if let Some(digest) = self.cache.get(image) {
             return Ok(digest.clone());
         }
+
         let context = format!("asking for {image}");
         let registry_digest = self
             .registries

@@ -67,9 +67,11 @@ pub(crate) fn images<'n>(
                 })
                 .collect(),
         };
+
         if template.is_none() && paths_of_kind.is_empty() {
             unchecked_containers.extend(find_unchecked(object));
         }
+
         let title = object.display_name();
         if template.is_none() {
             for (path, map) in &pods {
@@ -79,6 +81,7 @@ pub(crate) fn images<'n>(
         }
         images.extend(pods.iter().flat_map(|(path, spec)| pod_images(values, &title, path, spec)));
     }
+
     if objects.is_empty() { None } else { Some((images, unchecked_containers)) }
 }
 
@@ -105,6 +108,7 @@ fn nodes_at<'n>(
         };
         nodes = nodes.into_iter().flat_map(descend).collect();
     }
+
     nodes
 }
 
@@ -122,6 +126,7 @@ fn pod_images<'n>(values: &ResolvedDocument<'n>, object: &str, path: &str, spec:
             defaulted_by: DefaultedBy::ApiServer,
         }
     };
+
     let containers = CONTAINER_KEYS.iter().flat_map(|list| {
         // In a strategic merge patch, such an item is a directive, not a container.
         let is_container =
@@ -129,6 +134,7 @@ fn pod_images<'n>(values: &ResolvedDocument<'n>, object: &str, path: &str, spec:
         let items = values.items(spec, list).enumerate().filter(is_container);
         items.map(move |(item, map)| image(map, format!("{path}.{list}[{item}]"), "image", "imagePullPolicy"))
     });
+
     let volumes = values.items(spec, "volumes").enumerate().filter_map(|(item, volume)| {
         let image_source = values.get(volume, "image")?;
         Some(image(image_source, format!("{path}.volumes[{item}].image"), "reference", "pullPolicy"))
@@ -149,12 +155,14 @@ fn find_unchecked(object: &Object) -> Vec<UncheckedContainers> {
         path: path.to_owned(),
         is_single_image,
     };
+
     let mut unchecked_containers = Vec::new();
     let mut stack = vec![(String::new(), object.node)];
     while let Some((path, node)) = stack.pop() {
         if is_custom && path.split('.').next() == Some("spec") && is_image(node) {
             unchecked_containers.push(unchecked_at(node.line, &path, true));
         }
+
         for (key, value) in node.entries() {
             let Some(key) = key.text() else { continue };
             if CONTAINER_KEYS.contains(&key) && value.items().iter().any(is_image) {
@@ -166,6 +174,7 @@ fn find_unchecked(object: &Object) -> Vec<UncheckedContainers> {
         }
         stack.extend(node.items().iter().map(|item| (path.clone(), item)));
     }
+
     unchecked_containers.sort_by_key(|entry| entry.line);
     unchecked_containers
 }
@@ -199,6 +208,7 @@ mod tests {
             "spec.containers[1] ",
             "spec.volumes[1].image d",
         ];
+
         assert_eq!(find_images(&pod, &[]).0, expected);
         let job = format!(
             "{{apiVersion: batch/v1, kind: CronJob, spec: {{jobTemplate: {{spec: {{template: {{spec: {spec}}}}}}}}}}}"

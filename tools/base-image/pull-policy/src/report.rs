@@ -60,6 +60,7 @@ impl FileReport {
                 });
             }
         };
+
         let mut report = Self::default();
         for (index, document) in stream.documents.iter().enumerate() {
             let resolved_document = ResolvedDocument::new(&document.root);
@@ -70,11 +71,13 @@ impl FileReport {
                 let reason = "Kustomize replaces images in manifests with these";
                 report.findings.push(rules::unrendered_template(name, images.line, reason));
             }
+
             let document_images = find_images(&resolved_document, rules);
             for image in &document_images.images {
                 report.images.push(image_record(name, index, image));
                 report.findings.extend(rules.check(name, image));
             }
+
             report.findings.extend(
                 document_images
                     .unchecked_containers
@@ -82,6 +85,7 @@ impl FileReport {
                     .map(|unchecked| rules::unchecked_finding(name, unchecked)),
             );
         }
+
         Ok(report)
     }
 
@@ -105,6 +109,7 @@ fn image_record(file: &str, document: usize, image: &Image) -> PodImage {
     let reference =
         if let ParsedName::Valid(reference) = image.parse_name() { Some(reference) } else { None };
     let effective_policy = image.effective_policy(None);
+
     PodImage {
         file: file.to_owned(),
         document: u32::try_from(document + 1).unwrap_or(u32::MAX),

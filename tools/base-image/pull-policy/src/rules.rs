@@ -86,6 +86,7 @@ impl Rules {
                             .map(|pattern| (tag, pattern))
                     })
                 };
+
                 if let Some((tag, pattern)) = forbidden_match {
                     let finding = TAG_RULE
                         .finding("", Status::Fail)
@@ -98,6 +99,7 @@ impl Rules {
                         "the tag is the chart's own version",
                     ));
                 }
+
                 if self.require_digest && !is_pinned {
                     findings.push(DIGEST_RULE.finding("", Status::Fail).with_expected("NAME@sha256:…"));
                 }
@@ -124,6 +126,7 @@ impl Rules {
                 }
             }
         }
+
         if let ImageName::Parts { tag: Some(tag), .. } = &image.name
             && let Some(rendered_tag) = number::rendered_if_different(tag)
         {
@@ -132,6 +135,7 @@ impl Rules {
             finding.fix("write the tag in quotes");
             findings.push(finding);
         }
+
         for finding in &mut findings {
             let object = image.object.as_ref().map_or_default(|object| format!("{object} "));
             finding.target = format!("{object}{}", image.field_path);
@@ -159,6 +163,7 @@ impl Rules {
             (None, None) => (Status::Unknown, None),
             (Some(_), _) => (Status::Pass, None),
         };
+
         let finding = POLICY_RULE.finding("", status);
         let finding = if status == Status::Unknown { with_render_hint(finding) } else { finding };
         Finding {
@@ -264,6 +269,7 @@ mod tests {
         let digest = oci::Digest::sha256(b"");
         let strict_rules =
             Rules { forbid_tag: vec!["latest".to_owned()], require_digest: true, ..Rules::default() };
+
         for name in [format!("nginx@{digest}"), format!("r.lan:5000/nginx:latest@{digest}")] {
             for policy in ["", ", imagePullPolicy: IfNotPresent", ", imagePullPolicy: Always"] {
                 assert_eq!(

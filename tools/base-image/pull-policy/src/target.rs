@@ -51,6 +51,7 @@ impl<'n> DigestTarget<'n> {
         if is_shared(target.node, image, images, values) {
             return Err("an alias uses the same value for something else: write it out".to_owned());
         }
+
         Ok(target)
     }
 
@@ -125,15 +126,18 @@ fn is_shared<'n>(
         if !parts.into_iter().flatten().any(is_node) {
             continue;
         }
+
         if other_image.written_name() != image.written_name() {
             return true;
         }
+
         let mut map_values = other_image.mapping.entries().iter().map(|(_, value)| value);
         let is_anchored_here = map_values.clone().any(is_node);
         let alias = map_values
             .find(|value| matches!(value.value, Value::Alias(_)) && is_node(values.resolve_alias(value)));
         aliases.extend(alias.filter(|_| !is_anchored_here).map(|alias| alias.range.start));
     }
+
     aliases.sort_unstable();
     aliases.dedup();
     values.alias_count(node) > aliases.len()

@@ -104,6 +104,7 @@ impl Templates {
             if start.starts_with("define ") {
                 define = start.split('"').nth(1).map(str::to_owned);
             }
+
             self.0.push(Line {
                 file: file.to_owned(),
                 number: index + 1,
@@ -128,6 +129,7 @@ impl Templates {
                     line.text[usage.prefix().len()..usage.offset].trim_start_matches(['{', '-', ' ']);
                 let tokens: Vec<_> = action.split_whitespace().collect();
                 let is_neighbour = |other: &Line| other.file == line.file && other.define == line.define;
+
                 match tokens[..] {
                     _ if action.contains("semver") => uses.push(usage),
                     ["if" | "else", ..] => {}
@@ -157,10 +159,12 @@ impl Templates {
                     _ => uses.push(usage),
                 }
             }
+
             indirect_uses.sort_by_key(|usage| (&usage.line.file, usage.line.number, usage.offset));
             indirect_uses.dedup_by_key(|usage| (&usage.line.file, usage.line.number, usage.offset));
             pending_uses = indirect_uses;
         }
+
         uses
     }
 
@@ -183,6 +187,7 @@ impl Templates {
                 offset += chunk.len();
             }
         }
+
         uses
     }
 }

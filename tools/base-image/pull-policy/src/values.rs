@@ -74,9 +74,11 @@ impl<'n> ImageSearch<'_, 'n> {
         let last_key = path.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
         let is_image = last_key.ends_with("image");
         let has_any_key = |keys: &[&str]| keys.iter().any(|key| get_node(key).is_some());
+
         let is_used = get_text("useDigest") != Some("false");
         let digests =
             DIGEST_KEYS.iter().filter_map(|key| Some(DigestKey { key, node: get_node(key)?, is_used }));
+
         // Ignore a short `sha`: it may be a commit hash.
         let digest = digests
             .filter(|digest| {
@@ -90,6 +92,7 @@ impl<'n> ImageSearch<'_, 'n> {
                     || find_policy(mapping).is_some()
             })
             .or_else(|| get_text("name").filter(|_| is_image && has_any_key(&["tag", "digest"])));
+
         // Some charts keep the last part of the name separate: `repository: r.lan/team`, `image: api`.
         let is_name_suffix =
             |rest: &&str| !rest.contains(['/', ':', '@']) && !["true", "false"].contains(rest);
@@ -113,11 +116,13 @@ impl<'n> ImageSearch<'_, 'n> {
                 let parts = ImageName::Parts { repository: repository.to_owned(), tag, digest };
                 (if tag.is_some() || has_digest { parts } else { ImageName::Single(node) }, node.line)
             };
+
         // A policy next to an `image:` mapping applies to that image.
         let sibling_policy = if is_image { parent.and_then(find_policy) } else { None };
         let (policy_key, policy_node) = find_policy(mapping)
             .or(sibling_policy)
             .map_or((POLICY_KEYS[1], None), |(policy_key, node)| (policy_key, Some(node)));
+
         // Templates pass a list of containers through unchanged, so the API server's default applies.
         let is_container = in_list && has_any_key(&["name"]) && matches!(name, ImageName::Single(_));
         let defaulted_by = if is_container { DefaultedBy::ApiServer } else { DefaultedBy::Chart };
@@ -170,6 +175,7 @@ mod tests {
         ] {
             assert_eq!(find_images(text), [image], "{text}");
         }
+
         assert!(find_images("image: true\nrepository: x\nimages: {a: b}").is_empty());
     }
 
@@ -180,6 +186,7 @@ mod tests {
             find_images(&format!("a: {{image: 'x:v1', sha: {hex}}}")),
             [format!("a x:v1@sha256:{hex} ?")]
         );
+
         for (keys, is_pinned) in [
             (format!("sha: {hex}"), true),
             (format!("digest: '', sha256: 'sha256:{hex}'"), true),

@@ -53,6 +53,7 @@ fn parse_spec(keys: &mut MappingReader) -> Option<Spec> {
         keys.optional_with_alias("max_concurrency", "at_once", |field| parse_count_or_percent(field, 1));
     let max_errors =
         keys.optional_with_alias("max_errors", "errors", |field| parse_count_or_percent(field, 0));
+
     let severity = keys.optional("severity", |field| field.one_of(&SEVERITIES));
     let output = keys.optional("output", parse_s3_location);
     let timeout = keys.optional_or("timeout", 3600, parse_timeout_secs);
@@ -64,6 +65,7 @@ fn parse_spec(keys: &mut MappingReader) -> Option<Spec> {
     {
         field.report("only a `cron(…)` schedule can wait; others start at once");
     }
+
     Some(Spec {
         name: name?,
         script,
@@ -96,11 +98,13 @@ fn parse_targets(field: &Field) -> Option<Vec<(String, Vec<String>)>> {
         }
         return Some(vec![("InstanceIds".to_owned(), vec!["*".to_owned()])]);
     }
+
     let mut targets = Vec::new();
     let entries = field.entries()?;
     if entries.is_empty() || entries.len() > 5 {
         field.report("use 1 to 5 targets");
     }
+
     for (key, field) in entries {
         let values = match field.value() {
             yaml::Value::List(_) => field.list(Field::scalar_text)?,
@@ -114,11 +118,13 @@ fn parse_targets(field: &Field) -> Option<Vec<(String, Vec<String>)>> {
                 continue;
             }
         };
+
         if values.is_empty() || values.len() > 50 {
             field.report("a target needs 1 to 50 values");
         }
         targets.push((key.to_owned(), values));
     }
+
     Some(targets)
 }
 
@@ -179,6 +185,7 @@ impl Spec {
                 "inputs": {"timeoutSeconds": self.timeout_secs.to_string(), "runCommand": script::command_lines(script)},
             }],
         });
+
         let document_bytes = content.to_string().len();
         if document_bytes > MAX_DOCUMENT_BYTES {
             let reason = format!(
@@ -201,6 +208,7 @@ impl Spec {
             ("MaxErrors", self.max_errors.as_deref()),
             ("ComplianceSeverity", self.severity),
         ];
+
         for (name, value) in string_fields {
             if let Some(value) = value {
                 association[name] = value.into();
@@ -209,6 +217,7 @@ impl Spec {
         if let Some(runs_immediately) = self.runs_immediately {
             association["ApplyOnlyAtCronInterval"] = (!runs_immediately).into();
         }
+
         if let Some((bucket, key_prefix)) = &self.output_location {
             let mut location = json!({"OutputS3BucketName": bucket});
             if !key_prefix.is_empty() {
@@ -255,6 +264,7 @@ mod tests {
         ] {
             assert!(parse_with(setting).unwrap_err().contains(message), "{setting}");
         }
+
         assert_eq!(parse("version: 1\nname: aws-x\ntargets: {role: web}\n").unwrap_err().len(), 2);
         let oversized_spec = Spec { script: Some("x".repeat(70_000)), ..parse_with("").unwrap() };
         assert_eq!(oversized_spec.ssm_document().unwrap_err().status(), 2);

@@ -160,6 +160,7 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
         }
         ObjectCommand::Undo { .. } => None,
     };
+
     let should_warn = matches!(command, ObjectCommand::Plan(_) | ObjectCommand::Apply { .. });
     // The input is parsed before the store is opened, because the store looks up the SSM document version by
     // its content.
@@ -173,6 +174,7 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
         }
         Ok(store)
     };
+
     command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
         let Some(script) = script else { return Ok(Vec::new()) };
         let spec = script.read_spec(input)?;

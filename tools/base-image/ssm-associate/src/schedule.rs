@@ -30,11 +30,13 @@ fn validate_cron(fields: &str) -> Result<Option<&'static str>, String> {
     if fields.len() == 7 && !matches!(fields.remove(0), "0" | "00") {
         return Err("the first of seven fields is the second, which must be 0".into());
     }
+
     let cron = Cron::parse(&fields)?;
     let minutes: Vec<_> = cron.minutes.iter().collect();
     if minutes.windows(2).any(|pair| pair[1] - pair[0] < MIN_INTERVAL_MINUTES) {
         return Err("an association runs at most every 30 minutes".into());
     }
+
     Ok(if cron.has_ended() {
         Some("its year is over, so it never runs")
     } else if cron.months.len() < 12 {
@@ -60,6 +62,7 @@ mod tests {
         ] {
             assert_eq!(validate(schedule), Ok(None), "{schedule}");
         }
+
         assert!(validate("cron(0 2 1 jan ? *)").unwrap().is_some());
     }
 

@@ -11,6 +11,7 @@ pub(crate) fn command_lines(script: &str) -> Vec<String> {
     if !script.contains("{{") {
         return script.lines().map(str::to_owned).collect();
     }
+
     // /tmp may be mounted `noexec`, so the decoded file is passed to the interpreter.
     let interpreter = script.lines().next().and_then(|line| line.strip_prefix("#!")).map(str::trim);
     let interpreter =
@@ -21,6 +22,7 @@ pub(crate) fn command_lines(script: &str) -> Vec<String> {
         "trap 'rm -f \"$script\"' EXIT".to_owned(),
         "base64 -d >\"$script\" <<'END' || exit 1".to_owned(),
     ];
+
     let base64_script = BASE64.encode(script.replace("\r\n", "\n").as_bytes());
     let mut remaining_base64 = &*base64_script;
     while !remaining_base64.is_empty() {
@@ -28,6 +30,7 @@ pub(crate) fn command_lines(script: &str) -> Vec<String> {
         lines.push(line.to_owned());
         remaining_base64 = after;
     }
+
     lines.extend(["END".to_owned(), format!("{interpreter} \"$script\"")]);
     lines
 }

@@ -44,6 +44,7 @@ pub(crate) fn updatable_fields(association: &Value) -> Value {
     for (name, default) in [("ApplyOnlyAtCronInterval", json!(false)), ("MaxConcurrency", json!("100%"))] {
         object.insert(name.to_owned(), default);
     }
+
     for name in UPDATE_FIELDS {
         let is_unset = |value: &Value| {
             value.is_null()
@@ -54,6 +55,7 @@ pub(crate) fn updatable_fields(association: &Value) -> Value {
             object.insert(name.to_owned(), value.clone());
         }
     }
+
     object.into()
 }
 
@@ -61,6 +63,7 @@ pub(crate) fn updatable_fields(association: &Value) -> Value {
 pub(crate) fn is_up_to_date(live: &Value, desired: &Value) -> bool {
     let live = updatable_fields(live);
     let desired = updatable_fields(desired);
+
     // AWS may add the bucket's region to `OutputLocation`, so the key prefix is compared separately.
     let key_prefix = |association: &Value| {
         association["OutputLocation"]["S3Location"]["OutputS3KeyPrefix"]
@@ -81,6 +84,7 @@ pub(crate) fn merge(
     version: &str,
 ) -> std::result::Result<Value, (String, &'static str)> {
     const RENAME_HINT: &str = "choose another name";
+
     let empty_object = json!({});
     let live = live.unwrap_or(&empty_object);
     if desired["schemaVersion"].is_string() {
@@ -91,6 +95,7 @@ pub(crate) fn merge(
             Err(("a document that ssm-associate did not create".to_owned(), RENAME_HINT))
         };
     }
+
     if let Some(ids) = live["AssociationIds"].as_array() {
         let ids: Vec<_> = ids.iter().filter_map(|id| id.as_str().map(str::to_owned)).collect();
         return Err((ambiguous_name_message(&ids), "aws ssm delete-association --association-id ID"));
@@ -98,6 +103,7 @@ pub(crate) fn merge(
     if let Some(other_document) = live["Name"].as_str().filter(|name| desired["Name"] != **name) {
         return Err((format!("an association that runs {other_document}"), RENAME_HINT));
     }
+
     let mut merged_association = live.clone();
     let defaults = updatable_fields(&empty_object);
     if let Some(association_fields) = merged_association.as_object_mut() {
@@ -107,6 +113,7 @@ pub(crate) fn merge(
                 || defaults[field] == *value
         });
     }
+
     for (field, value) in desired.as_object().into_iter().flatten() {
         merged_association[field] = value.clone();
     }
@@ -115,6 +122,7 @@ pub(crate) fn merge(
     {
         association_fields.retain(|field, _| !field.starts_with("Schedule"));
     }
+
     if merged_association["ApplyOnlyAtCronInterval"] != true
         && let Some(field) =
             ["ScheduleOffset", "Duration"].into_iter().find(|field| !merged_association[*field].is_null())
@@ -122,6 +130,7 @@ pub(crate) fn merge(
     {
         return Err((format!("its {field} requires that it runs only on its schedule"), "set `now: false`"));
     }
+
     merged_association["DocumentVersion"] = version.into();
     Ok(merged_association)
 }
@@ -181,6 +190,7 @@ mod tests {
             assert!(!is_up_to_date(&live, &desired_association), "{field}");
             assert!(merge(Some(&live), &desired_association, "1").unwrap()[field].is_null(), "{field}");
         }
+
         assert!(is_up_to_date(
             &json!({"ComplianceSeverity": "UNSPECIFIED", "MaxConcurrency": "100%"}),
             &json!({})

@@ -24,6 +24,7 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
         [] => return Err(Error::invalid(context, "there is no such association").hint("apply creates it")),
         ids => return out.emit_findings([ASSOCIATION_DONE.unknown(name, &ambiguous_name_message(ids))]),
     };
+
     let mut poll_count = 0;
     loop {
         let request = json!({"AssociationId": id});
@@ -43,15 +44,18 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
                 continue;
             }
         }
+
         let mut findings =
             execution.map_or(Ok(Vec::new()), |execution| instance_findings(store, execution, name))?;
         if has_ended {
             findings.extend(missing_instance_findings(&association, &findings));
         }
+
         let verdict = out.emit_findings(&findings)?;
         if has_ended {
             return Ok(verdict);
         }
+
         out.flush()?;
         let pending_count = findings.iter().filter(|finding| finding.status == Status::Unknown).count();
         return match verdict {
@@ -146,6 +150,7 @@ mod tests {
             latest_execution(&executions, &association).map(|execution| execution.execution_id.clone())
         };
         assert_eq!(latest_id(json!({"AssociationVersion": "2"})), Some("new".into()));
+
         assert_eq!(latest_id(json!({"AssociationVersion": "3"})), None);
         assert_eq!(
             latest_id(json!({"AssociationVersion": "3", "ApplyOnlyAtCronInterval": true})),

@@ -93,6 +93,7 @@ impl Store {
             live_and_desired.push((json!({"Name": document}), json!({"Name": name})));
             resources.push(("Association", id));
         }
+
         let merge_error =
             live_and_desired.iter().find_map(|(live, desired)| merge(Some(live), desired, "").err());
         self.conflict = merge_error.map(|(reason, fix)| RefusedChange {
@@ -100,6 +101,7 @@ impl Store {
             reason,
             fix: Some(fix.to_owned()),
         });
+
         for (kind, id) in resources {
             if self.conflict.is_none() && !adopt {
                 let owner = ssm_tags(&mut self.client, kind, &id)?.as_ref().and_then(foreign_owner);
@@ -173,6 +175,7 @@ impl Store {
             self.target_version = number.to_string();
             return Ok(Some(content));
         }
+
         let latest_document = self.get_document_version(name, "DocumentVersion", "$LATEST")?;
         self.latest_version = latest_document.as_ref().map_or(0, |(_, number)| *number);
         self.target_version = (self.latest_version + 1).to_string();
@@ -190,6 +193,7 @@ impl Store {
             body["DocumentVersion"] = "$LATEST".into();
             "UpdateDocument"
         };
+
         let description = self.client.fetch(operation, &body, "DocumentDescription");
         self.target_version =
             match description.and_then(|body| aws::parse_field(operation, &body, "DocumentVersion")) {
@@ -211,10 +215,12 @@ impl Store {
         if self.desired_content.is_some() {
             object["DocumentVersion"] = self.target_version.as_str().into();
         }
+
         let mut body = object.clone();
         if let Some(body_fields) = body.as_object_mut() {
             body_fields.remove("Tags");
         }
+
         let operation = match self.find_association_ids(name)?.as_slice() {
             [] => "CreateAssociation",
             [id] => {
@@ -223,6 +229,7 @@ impl Store {
             }
             ids => return Err(Error::invalid(context, ambiguous_name_message(ids))),
         };
+
         let mut retry = self.retry();
         loop {
             let Err(error) = self.client.call_once(operation, &body) else { return Ok(()) };
@@ -232,6 +239,7 @@ impl Store {
             if !(is_propagating || is_response_lost) || retry.wait(None).is_err() {
                 return Err(error).context(context);
             }
+
             if is_response_lost {
                 if self.is_written(name, &object)? {
                     return Ok(());
@@ -277,6 +285,7 @@ impl Store {
                 filters.push(target.clone());
             }
         }
+
         let request = json!({"Filters": filters, "MaxResults": 50});
         let response =
             self.client.call_paginated("DescribeInstanceInformation", &request, "InstanceInformationList");
@@ -344,6 +353,7 @@ impl ObjectServer for Store {
                 ids => return Err(Error::invalid(format!("removing {name}"), ambiguous_name_message(ids))),
             },
         };
+
         match delete_result {
             Err(error) if !matches!(&*error.code, "InvalidDocument" | "AssociationDoesNotExist") => {
                 Err(error).context(format!("removing {name}"))

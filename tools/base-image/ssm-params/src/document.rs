@@ -23,6 +23,7 @@ pub(crate) fn parse(text: &str, prefix: &Prefix) -> std::result::Result<Vec<Para
         }
         keys.finish();
     }
+
     let errors = problems.into_sorted();
     if errors.is_empty() { Ok(parameters) } else { Err(errors) }
 }
@@ -38,9 +39,11 @@ fn parse_parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Paramet
         data_type: None,
         tier: None,
     };
+
     if !matches!(field.value(), Value::Map(_)) {
         return parse_content(field, None).map(with_content);
     }
+
     let mut keys = field.mapping()?;
     let pattern = keys.optional("pattern", Field::text);
     let value_field = keys.get("value");
@@ -53,11 +56,13 @@ fn parse_parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Paramet
             None
         }
     };
+
     let description = keys.optional("about", |field| parse_limited_text(field, 1024));
     let kms_key = keys.optional("key", |field| parse_limited_text(field, 256));
     if kms_key.is_some() && secret_field.is_none() {
         field.report("only a `secret` is encrypted by a `key`");
     }
+
     let data_type = keys.optional("data", |field| parse_limited_text(field, 128));
     let tier =
         keys.optional("tier", |field| field.one_of(&[("standard", "Standard"), ("advanced", ADVANCED_TIER)]));
@@ -66,9 +71,11 @@ fn parse_parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Paramet
         Some(Content::List(items)) => items.join(",").len(),
         _ => 0,
     };
+
     if tier == Some("Standard") && value_bytes > MAX_STANDARD_BYTES {
         field.report(format!("it has {value_bytes} bytes; the standard tier allows {MAX_STANDARD_BYTES}"));
     }
+
     keys.finish();
     Some(Parameter { description, pattern, kms_key, data_type, tier, ..with_content(content?) })
 }
@@ -88,6 +95,7 @@ fn parse_content(field: &Field, pattern: Option<&str>) -> Option<Content> {
         })?),
         _ => Content::Text(scalar_string(field)?),
     };
+
     let stored_value = match &content {
         Content::List(items) => items.join(","),
         Content::Text(item_text) => item_text.clone(),
@@ -153,6 +161,7 @@ pub(crate) fn load_secrets(parameters: &[Parameter], document: &Input) -> Result
         }
         secrets.insert(parameter.name.clone(), Secret { source: source.to_string(), value: secret_value });
     }
+
     Ok(secrets)
 }
 
@@ -190,6 +199,7 @@ mod tests {
         let parameters =
             parse_with("  a: 0644\n  b: [x, 2, True]\n  c: {secret: env:C}\n  d: {secret: kept}\n").unwrap();
         let objects: Vec<_> = parameters.iter().map(Parameter::desired_object).collect();
+
         assert_eq!(
             objects,
             [
@@ -218,6 +228,7 @@ mod tests {
             assert!(message.starts_with("line 4") && message.contains(expected), "{parameter}: {message}");
             assert!(!message.contains("hunter2"));
         }
+
         assert!(parse_with(&format!("  a: {}\n", "x".repeat(8193))).unwrap_err().contains("8193 bytes"));
         assert!(parse_with(&format!("  a: {{value: {}, tier: standard}}\n", "x".repeat(4097))).is_err());
         assert!(parse_with("  {}\n").unwrap_err().contains("none found"));

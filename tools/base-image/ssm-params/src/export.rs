@@ -25,6 +25,7 @@ fn render_parameter(live: &Value) -> String {
         }
         _ => yaml_string(parameter_value),
     };
+
     let mut settings = String::new();
     let setting_names =
         [("about", "Description"), ("pattern", "AllowedPattern"), ("key", "KeyId"), ("data", "DataType")];
@@ -33,6 +34,7 @@ fn render_parameter(live: &Value) -> String {
             settings += &format!(", {document_key}: {}", yaml_string(field_text(api_field)));
         }
     }
+
     if field_text("Tier") == ADVANCED_TIER && parameter_value.len() <= MAX_STANDARD_BYTES {
         settings += ", tier: advanced";
     }
@@ -74,6 +76,7 @@ mod tests {
             .zip(["1", "true", "x/y.z", "no"])
             .map(|(object, name)| format!("  {}: {}", yaml_key(name), render_parameter(object)))
             .collect();
+
         let document_yaml = format!("version: 1\nparameters:\n{}\n", lines.join("\n"));
         let parameters = document::parse(&document_yaml, &"/b".parse().unwrap()).unwrap();
         let names: Vec<_> = parameters.iter().map(|parameter| &*parameter.name).collect();

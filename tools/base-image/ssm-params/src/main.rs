@@ -170,11 +170,13 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
         }
         ObjectCommand::Undo { .. } => None,
     };
+
     let mode = match command {
         ObjectCommand::Check(_) | ObjectCommand::Plan(_) => Mode::Inspect,
         ObjectCommand::Apply { .. } => Mode::Apply,
         ObjectCommand::Undo { .. } => Mode::Undo,
     };
+
     // The input is parsed before the store is opened, because it determines which secrets are decrypted and
     // compared.
     let parsed_document = RefCell::new((BTreeMap::new(), BTreeMap::new()));
@@ -188,6 +190,7 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
         store.set_desired(desired_parameters, secrets)?;
         Ok(store)
     };
+
     command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
         let Some(prefix) = prefix else { return Ok(Vec::new()) };
         let parameters =

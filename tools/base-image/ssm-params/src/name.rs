@@ -60,6 +60,7 @@ fn validate_name(name: &str) -> Result<String, String> {
             "a name has the letters a-z, A-Z, digits, `_`, `.` and `-`, with `/` between levels".into()
         );
     }
+
     if first_segment.starts_with("aws") || first_segment.starts_with("ssm") {
         return Err("names that begin with aws or ssm are reserved".to_owned());
     }
@@ -82,10 +83,12 @@ mod tests {
         assert_eq!(prefix.join("sysctl/net.ipv4.ip_forward").unwrap(), "/base/sysctl/net.ipv4.ip_forward");
         assert!(prefix.join("/base/a").unwrap_err().contains("write `a`"));
         assert!(prefix.join("/basement/a").unwrap_err().contains("not below"));
+
         let deep_name = ["a"; 15].join("/");
         for invalid in ["", "a b", "a//b", "a/", "é", &deep_name, &"x".repeat(970)] {
             assert!(prefix.join(invalid).is_err(), "{invalid}");
         }
+
         assert!(prefix.join(&deep_name[2..]).is_ok(), "15 levels");
         for invalid in ["", "/", "base", "/aws/x", "/SSMx", "//"] {
             assert!(invalid.parse::<Prefix>().is_err(), "{invalid}");

@@ -42,6 +42,7 @@ impl Parameter {
             Content::Secret(source) => json!({"Type": SECURE_STRING, "Secret": source.to_string()}),
             Content::UnmanagedSecret => json!({"Type": SECURE_STRING}),
         };
+
         let optional_fields = [
             ("Description", self.description.as_deref()),
             ("AllowedPattern", self.pattern.as_deref()),
@@ -54,6 +55,7 @@ impl Parameter {
                 object[name] = value.into();
             }
         }
+
         object
     }
 }
@@ -69,6 +71,7 @@ pub(crate) fn value_error(value: &str, pattern: Option<&str>) -> Option<String> 
     if value.split_once("{{").is_some_and(|(_, rest)| rest.contains("}}")) {
         return Some("a value cannot refer to others with `{{…}}`".to_owned());
     }
+
     let pattern = pattern.and_then(|pattern| regex::Regex::new(pattern).ok());
     pattern.filter(|pattern| !pattern.is_match(value)).map(|_| "its own pattern does not allow it".to_owned())
 }

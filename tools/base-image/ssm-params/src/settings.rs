@@ -83,6 +83,7 @@ pub(crate) fn put_request(name: &str, object: &Value, value: &str, live: Option<
         value.len() > MAX_STANDARD_BYTES || is_advanced(object) || live.is_some_and(is_advanced);
     let tier = if needs_advanced { ADVANCED_TIER } else { "Standard" };
     let mut body = json!({"Name": name, "Type": object["Type"], "Value": value, "Tier": tier, "Overwrite": live.is_some()});
+
     // An overwrite keeps the settings that it omits.
     for field in RESETTABLE_FIELDS {
         let reset_value = live.is_some_and(|live| live[field].is_string()).then_some(default_value(field));
@@ -112,6 +113,7 @@ pub(crate) fn merge(
                 Some(RECREATE_HINT),
             ));
         }
+
         if live["Tier"] == ADVANCED_TIER && desired["Tier"] == "Standard" {
             return Err(("AWS cannot make an advanced parameter standard".to_owned(), Some(RECREATE_HINT)));
         }
@@ -119,15 +121,18 @@ pub(crate) fn merge(
         let reason = "it does not exist, and the document does not say where its value is";
         return Err((reason.to_owned(), Some("secret: env:NAME, or file:PATH")));
     }
+
     for (field, value) in desired.as_object().into_iter().flatten() {
         merged_parameter[field] = value.clone();
     }
+
     let new_value = secret.or_else(|| merged_parameter["Value"].as_str());
     if let Some(reason) =
         new_value.and_then(|new_value| value_error(new_value, merged_parameter["AllowedPattern"].as_str()))
     {
         return Err((reason, None));
     }
+
     // The plan shows the move to the advanced tier, because it costs money and cannot be reverted.
     if new_value.is_some_and(|new_value| new_value.len() > MAX_STANDARD_BYTES) {
         if desired["Tier"] == "Standard" {
@@ -138,6 +143,7 @@ pub(crate) fn merge(
         }
         merged_parameter["Tier"] = ADVANCED_TIER.into();
     }
+
     if let Some(fields) = merged_parameter.as_object_mut().filter(|fields| fields["Type"] == SECURE_STRING) {
         fields.remove("Secret");
         let version = live.and_then(|live| live["Version"].as_u64()).unwrap_or_default() + 1;
@@ -159,10 +165,12 @@ mod tests {
             merged_parameter,
             json!({"Type": "String", "Value": "b", "Description": "d", "Tier": "Advanced"})
         );
+
         let body = put_request("/a", &merged_parameter, "b", Some(&live_parameter));
         assert_eq!(body["Tier"], "Advanced");
         assert_eq!(body["Description"], "d");
         assert_eq!(body["Overwrite"], true);
+
         // An undo resets a setting that the earlier state did not have.
         let body = put_request("/a", &json!({"Type": "String", "Value": "b"}), "b", Some(&live_parameter));
         assert_eq!(body["Description"], "");
@@ -175,6 +183,7 @@ mod tests {
         let mut live_parameter =
             with_ownership_tags(first_declaration.clone(), None, &first_declaration, "/base");
         live_parameter["Description"] = "edited in the console".into();
+
         let second_declaration = json!({"Type": "String", "Value": "1"});
         assert!(!is_up_to_date(&live_parameter, &second_declaration));
         let merged_parameter = merge(Some(&live_parameter), &second_declaration, None).unwrap();

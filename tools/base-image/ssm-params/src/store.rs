@@ -134,6 +134,7 @@ impl Store {
         while !self.is_current(&listing) && polls.wait(None).is_ok() {
             listing = self.describe_parameters(None).context(&context)?;
         }
+
         let mut live_parameters = BTreeMap::new();
         for metadata in listing {
             let mut object = json!(metadata).as_object().cloned().unwrap_or_default();
@@ -145,6 +146,7 @@ impl Store {
             self.modified_at.extend(modified_at.map(|time| (metadata.name.clone(), time)));
             live_parameters.insert(metadata.name, Value::Object(object));
         }
+
         let request = json!({"Path": self.prefix.to_string(), "Recursive": true, "MaxResults": 10});
         let parameters =
             self.client.call_paginated::<Parameter>("GetParametersByPath", &request, "Parameters");
@@ -156,6 +158,7 @@ impl Store {
                 object["Value"] = parameter.value.into();
             }
         }
+
         self.live_parameters = live_parameters;
         self.is_stale = false;
         Ok(())
@@ -184,6 +187,7 @@ impl Store {
                 }
             }
         }
+
         self.desired_parameters = desired;
         self.secrets = secrets;
         Ok(())
@@ -207,10 +211,12 @@ impl Store {
         else {
             return self.put_parameter(name, object);
         };
+
         let context = format!("tagging {name}");
         let old_tags = parse_tags(&live["Tags"]);
         let transitional_tags = tags::transitional_tags(live, object);
         tags::update(&mut self.client, name, &old_tags, &transitional_tags).context(&context)?;
+
         let refusal = self.put_parameter(name, object)?;
         let new_tags = if refusal.is_some() { old_tags } else { parse_tags(&object["Tags"]) };
         tags::update(&mut self.client, name, &transitional_tags, &new_tags).context(&context)?;
@@ -229,11 +235,13 @@ impl Store {
             }
             _ => object["Value"].as_str().unwrap_or_default().to_owned(),
         };
+
         let mut body = put_request(name, object, &new_value, self.live_parameters.get(name));
         let tags = tags::for_creation(object);
         if !self.live_parameters.contains_key(name) && !tags.is_empty() {
             body["Tags"] = tags.into();
         }
+
         let mut attempts = 0;
         loop {
             let error = match self.client.call_once("PutParameter", &body) {
@@ -247,12 +255,14 @@ impl Store {
                 }
                 Err(error) => error,
             };
+
             if error.code.starts_with("AccessDenied")
                 && body.as_object_mut().and_then(|fields| fields.remove("Tags")).is_some()
             {
                 tags::warn_untagged(name, &error);
                 continue;
             }
+
             attempts += 1;
             match error.class {
                 ErrorClass::Network if attempts < MAX_WRITE_ATTEMPTS => {
@@ -287,6 +297,7 @@ impl Store {
         let Some(live) = self.live_parameters.get_mut(name).filter(|live| live["Tags"].is_null()) else {
             return Ok(());
         };
+
         let desired_parameter = self.desired_parameters.get(name);
         let is_omitted = |field: &str| {
             desired_parameter.is_some_and(|desired_parameter| desired_parameter[field].is_null())
@@ -295,11 +306,13 @@ impl Store {
         let omitted_fields: Vec<_> =
             RESETTABLE_FIELDS.into_iter().filter(|field| is_omitted(field)).collect();
         let has_omitted = !omitted_fields.is_empty() || (is_omitted("Tier") && live["Tier"] == ADVANCED_TIER);
+
         if !has_omitted
             && desired_parameter.is_some_and(|desired_parameter| is_up_to_date(live, desired_parameter))
         {
             return Ok(());
         }
+
         match ssm_tags(&mut self.client, "Parameter", name)? {
             Some(tags) => live["Tags"] = json!(tags),
             None if omitted_fields.is_empty() => {}
@@ -333,6 +346,7 @@ impl Store {
                 break;
             }
         }
+
         let reason = format!("{value} was not taken: no such image, or none of this account");
         // Without this permission, AWS silently drops the value in the same way: boto/boto3#3588.
         let fix = Some("check the image, and that the credentials allow ec2:DescribeImages".to_owned());
@@ -369,6 +383,7 @@ impl ObjectServer for Store {
         if self.is_stale {
             self.load_parameters()?;
         }
+
         self.load_tags(name)?;
         let mut live_parameter = self.live_parameters.get(name).cloned();
         if let (Some(live_parameter), Some(version)) = (&mut live_parameter, self.restored_versions.get(name))
@@ -414,6 +429,7 @@ impl ObjectServer for Store {
                 (None, _) => {}
             }
         }
+
         Ok(refusals)
     }
 
@@ -452,6 +468,7 @@ impl ObjectServer for Store {
             }
             return Ok(names_to_prune);
         }
+
         if self.options.mode == Mode::Inspect && !undeclared_names.is_empty() {
             let examples: Vec<_> = undeclared_names.iter().take(5).map(String::as_str).collect();
             let ellipsis = if undeclared_names.len() > examples.len() { ", …" } else { "" };
@@ -464,6 +481,7 @@ impl ObjectServer for Store {
                 "remove them with --prune",
             );
         }
+
         Ok(Vec::new())
     }
 
@@ -478,6 +496,7 @@ impl ObjectServer for Store {
         if live["Type"] != SECURE_STRING || self.options.prune_secrets {
             return None;
         }
+
         Some(RefusedChange {
             name: name.to_owned(),
             reason: "a secret that the document does not name, and undo could not bring back".to_owned(),
@@ -498,6 +517,7 @@ impl ObjectServer for Store {
                     .push(TIER_RULE.pass_if(name, false).with_current("advanced").with_expected("standard"));
             }
         }
+
         let undeclared_names = self.undeclared_names(desired);
         if !self.options.prune && !undeclared_names.is_empty() {
             let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [self.prefix.to_string()]});
@@ -510,6 +530,7 @@ impl ObjectServer for Store {
             let orphans = undeclared_names.iter().filter(|name| owned_names.contains(name.as_str()));
             findings.extend(orphans.map(|name| ORPHAN_RULE.finding(name, Status::Warn)));
         }
+
         Ok(findings)
     }
 

@@ -81,6 +81,7 @@ pub(crate) fn update(client: &mut ServiceClient, name: &str, old: &Tags, new: &T
     let keys_to_remove = keys_to_remove.into_iter().map(Value::from).collect();
     let requests: [(_, _, Vec<Value>); 2] =
         [("AddTagsToResource", "Tags", tags_to_add), ("RemoveTagsFromResource", "TagKeys", keys_to_remove)];
+
     for (operation, field, tag_entries) in
         requests.into_iter().filter(|(.., tag_entries)| !tag_entries.is_empty())
     {
@@ -93,6 +94,7 @@ pub(crate) fn update(client: &mut ServiceClient, name: &str, old: &Tags, new: &T
             result => result.map(drop)?,
         }
     }
+
     Ok(())
 }
 

@@ -42,6 +42,7 @@ impl Manifest<'_, '_> {
                 let fix = Some("remove one of the two".to_owned());
                 findings.push(Finding { fix, ..self.warn(setting, "duplicate", reason) });
             }
+
             match setting.kind {
                 SettingKind::Cidr => findings.extend(self.check_pool(setting)),
                 SettingKind::FlannelNetwork => findings.extend(self.check_flannel_network(setting)),
@@ -54,6 +55,7 @@ impl Manifest<'_, '_> {
                 _ => {}
             }
         }
+
         findings.extend(self.check_encapsulation());
         findings
     }
@@ -110,6 +112,7 @@ impl Manifest<'_, '_> {
             let finding = self.fail(setting, "block-size", "Calico does not start with it");
             return Some(Finding { want, reference: Some(IPPOOL_REFERENCE.into()), ..finding });
         };
+
         let cni = self.platform?.cluster.cni.as_ref()?;
         let expected_size = if is_ipv6 { cni.block_size6 } else { cni.block_size };
         let is_required = setting.install_method != InstallMethod::Canal
@@ -117,6 +120,7 @@ impl Manifest<'_, '_> {
         if !is_required || block_size == expected_size {
             return None;
         }
+
         Some(Finding {
             current: Some(block_size.to_string()),
             want: Some(expected_size.to_string()),
@@ -131,6 +135,7 @@ impl Manifest<'_, '_> {
         if setting.family == Some(Family::V6) && platform.network.pod_cidr6.is_none() {
             return None;
         }
+
         // If `IP` is set from `status.hostIP`, as kubespray does, Calico uses the kubelet's node address.
         let has_ip_from_field =
             self.active(SettingKind::NodeAddress, setting.family).any(|address| address.value.is_none());
@@ -140,6 +145,7 @@ impl Manifest<'_, '_> {
         let expected_method = platform.cluster.cni.as_ref().map(|cni| cni.autodetect.clone());
         let differs = expected_method.as_ref().is_some_and(|expected_method| expected_method != method);
         let current_method = Some(method.to_owned());
+
         let Some(vip) = platform.network.vips.iter().find(|vip| can_detect_vip(method, **vip)) else {
             let finding = self.fail(setting, "autodetect", "not how the platform finds a node's address");
             return if differs {
@@ -153,6 +159,7 @@ impl Manifest<'_, '_> {
                 None
             };
         };
+
         let is_vip_on_nodes =
             platform.balancers().any(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
         let reason = format!("the node that holds the virtual address {vip} may use it as its own");
@@ -163,6 +170,7 @@ impl Manifest<'_, '_> {
             (false, true) => self.fail(setting, "autodetect-vip", reason),
             (false, false) => self.warn(setting, "autodetect-vip", reason),
         };
+
         Some(Finding {
             current: current_method,
             want: expected_method.filter(|_| differs).or_else(|| Some("kubernetes-internal-ip".into())),
@@ -184,9 +192,11 @@ impl Manifest<'_, '_> {
             vxlan: matches!(encap, Some(Encap::Vxlan | Encap::VxlanCrossSubnet)),
             wireguard: platform.cluster.cni.as_ref().is_some_and(|cni| cni.wireguard),
         };
+
         let is_ipv6_only = platform.hosts.iter().all(|host| host.ip.is_none());
         let max_mtu = platform.network.mtu
             - overhead.overhead_bytes(if is_ipv6_only { Family::V6 } else { Family::V4 });
+
         if mtu > max_mtu {
             Some(Finding {
                 want: Some(format!("0 (Calico detects it), or at most {max_mtu}")),
@@ -207,6 +217,7 @@ impl Manifest<'_, '_> {
         if !has_ipv6_pool || setting.value.as_deref() == Some("true") {
             return None;
         }
+
         Some(Finding {
             want: Some("\"assign_ipv6\": \"true\" beside \"type\": \"calico-ipam\"".into()),
             fix: Some("calico-cidr set --cidr, with the network of IPv6".into()),

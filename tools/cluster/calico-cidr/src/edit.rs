@@ -83,12 +83,14 @@ impl EditArgs {
         let values = &self.values;
         let file = &self.source.file;
         ensure_single_stdin([Some(file), self.source.pools.as_ref(), values.platform.as_ref()])?;
+
         let platform =
             values.platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
         let pools = self.source.read_pools()?;
         let original_text = file.read_text(MAX_INPUT_BYTES)?;
         let desired_settings = values.desired_settings(platform.as_ref())?;
         self.check_canal_support(&original_text, &desired_settings)?;
+
         let mut edited_text =
             calico::edit_manifest(&original_text, &desired_settings).context(format!("editing {file}"))?;
         if let Some(repository) =
@@ -97,11 +99,13 @@ impl EditArgs {
             edited_text =
                 calico::set_image_repository(&edited_text, repository).context(format!("editing {file}"))?;
         }
+
         if let Some((reason, hint)) = yaml::manifests::edit_protection(&original_text)
             && edited_text != original_text
         {
             return Err(Error::invalid(format!("editing {file}"), reason).hint(hint));
         }
+
         let findings = check_manifest(&edited_text, file, platform.as_ref(), &pools)?;
         let (failures, warnings): (Vec<_>, Vec<_>) = findings
             .into_iter()
@@ -116,6 +120,7 @@ impl EditArgs {
                 .as_ref()
                 .map_or_else(|| cli::warn(&message), |fix| cli::warn_with_hint(&message, fix));
         }
+
         Ok(EditResult { original_text, edited_text, failures })
     }
 
@@ -133,6 +138,7 @@ impl EditArgs {
             return Err(Error::invalid(format!("editing {}", self.source.file), reason)
                 .hint("edit \"Backend\" in net-conf.json"));
         }
+
         if is_canal && desired.cidrs.iter().any(|cidr| cidr.family() == Family::V6) {
             let hint = "add \"EnableIPv6\": true and \"IPv6Network\" to net-conf.json, or take calico.yaml";
             cli::warn_with_hint(
@@ -161,6 +167,7 @@ impl ValueArgs {
                 ));
             }
         }
+
         desired_settings.encap = self.encap.or(desired_settings.encap);
         desired_settings.autodetect = self.autodetect.clone().or(desired_settings.autodetect);
         for size in &self.block_size {
@@ -171,6 +178,7 @@ impl ValueArgs {
             };
             *field = Some(*size);
         }
+
         Ok(desired_settings)
     }
 }

@@ -15,6 +15,7 @@ pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> 
         let value = setting.value.clone();
         if is_unused { None } else { Some(setting_record(setting, file, name, value)) }
     });
+
     let encapsulations = pool_encapsulations(settings)
         .into_iter()
         .filter(|config| config.setting.install_method != InstallMethod::Canal);
@@ -57,6 +58,7 @@ fn setting_record(setting: &Setting, file: &Input, name: &str, value: Option<Str
         (SettingKind::Autodetect, _) => Some("first-found"),
         _ => None,
     };
+
     let is_active = setting.state == SettingState::Active;
     CalicoSetting {
         file: file.to_string(),

@@ -260,6 +260,7 @@ fn change_record(file: &Input, before: &str, after: &str) -> Change {
         .unified_diff()
         .header(&file_name, &file_name)
         .to_string();
+
     Change {
         target: file_name,
         path,

@@ -65,6 +65,7 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
                 let mut sizes = manifest.settings.iter().filter(|size| size.kind == SettingKind::BlockSize);
                 let size = sizes.find(|size| size.family == setting.family).unwrap_or(setting);
                 let size_setting = manifest.active(SettingKind::BlockSize, setting.family).next();
+
                 // `set` omits a block size that equals Calico's default, so fall back to the platform's
                 // value.
                 let cni = manifest.platform.and_then(|platform| platform.cluster.cni.as_ref());
@@ -72,6 +73,7 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
                 let platform_size = cni.map(|cni| if is_ipv6 { cni.block_size6 } else { cni.block_size });
                 let desired_size =
                     size_setting.and_then(|size| size.value.as_ref()?.parse().ok()).or(platform_size);
+
                 if let (Some(desired_size), Some(live_cidr)) = (desired_size, pool.spec.block_size)
                     && desired_size != live_cidr
                 {
@@ -82,6 +84,7 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
             }
         }
     }
+
     // The operator updates the encapsulation of the pools it created, so only plain manifests are checked.
     for config in pool_encapsulations(manifest.settings)
         .iter()
@@ -95,12 +98,14 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
         let matching_pool = pools_in_family(family).find(|pool| Some(pool.spec.cidr) == cidr);
         let find_default_pool =
             || pools_in_family(family).find(|pool| pool.metadata.name.starts_with("default-ipv"));
+
         if let Some(pool) =
             matching_pool.or_else(find_default_pool).or_else(|| pools_in_family(family).next())
         {
             let live_encap = parse_encap_mode(&pool.spec.ipip_mode)
                 .zip(parse_encap_mode(&pool.spec.vxlan_mode))
                 .and_then(|(i, v)| encap_from_modes(i, v));
+
             if let (Some(live_encap), Some(desired_encap)) = (live_encap, config.encap)
                 && live_encap != desired_encap
             {
@@ -119,6 +124,7 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
             }
         }
     }
+
     findings
 }
 

@@ -45,6 +45,7 @@ pub(crate) fn run(args: &VersionArgs, out: &mut Out) -> cli::Result {
     let images =
         args.installed.as_ref().map(|file| file.read_text(MAX_INPUT_BYTES)).transpose()?.unwrap_or_default();
     let installed: Vec<_> = images.split_whitespace().filter_map(tag_version).collect();
+
     let offered = args.file.as_ref().map_or(Ok(Offered::Nothing), read_offered)?;
     // The document may leave the patch number to the manifest.
     let target = match &offered {
@@ -53,6 +54,7 @@ pub(crate) fn run(args: &VersionArgs, out: &mut Out) -> cli::Result {
         }
         _ => &wanted,
     };
+
     let mut findings = check(&offered, &installed, target);
     findings.extend(check_kubernetes(&wanted, &kubernetes));
     let is_refused = findings.iter().any(Finding::is_failing);
@@ -67,6 +69,7 @@ pub(crate) fn run(args: &VersionArgs, out: &mut Out) -> cli::Result {
             diff: Some(format!("-calico {}\n+calico {}\n", name(oldest), name(target))),
         })?;
     }
+
     let file = args.file.as_ref().map(ToString::to_string);
     let answer =
         out.emit_findings(findings.into_iter().map(|finding| Finding { file: file.clone(), ..finding }))?;
@@ -128,6 +131,7 @@ fn check(offered: &Offered, installed: &[SemanticVersion], target: &SemanticVers
         reference: Some(UPGRADE_URL.into()),
         ..Finding::default()
     };
+
     let use_manifest = || format!("use the manifest of {}, or correct cluster.cni.calico", name(target));
     let mut findings = Vec::new();
     match offered {
@@ -146,6 +150,7 @@ fn check(offered: &Offered, installed: &[SemanticVersion], target: &SemanticVers
         }
         _ => {}
     }
+
     let others = || installed.iter().filter(|version| !is_same(version, target));
     if let Some(newest) = others().max().filter(|newest| *newest > target) {
         let fix = format!("set cluster.cni.calico to {} or newer, and use its manifest", name(newest));
@@ -177,6 +182,7 @@ fn check(offered: &Offered, installed: &[SemanticVersion], target: &SemanticVers
             ));
         }
     }
+
     findings
 }
 

@@ -55,6 +55,7 @@ impl CertificateChecker<'_> {
             findings.extend(self.check_sans(entry));
             findings.extend(check_served_certificate(entry, scan));
         }
+
         findings.extend(scan.files_in_use.iter().filter_map(check_restart));
         for (entry, replacement) in &scan.superseded {
             let reason = format!("an unused copy, not checked: {replacement} has replaced it");
@@ -63,6 +64,7 @@ impl CertificateChecker<'_> {
                 ..failed_finding(entry, "superseded", Severity::Low, reason)
             });
         }
+
         for (server, failure) in &scan.unreachable {
             findings.push(Finding {
                 tool: TOOL.into(),
@@ -75,6 +77,7 @@ impl CertificateChecker<'_> {
                 ..Finding::default()
             });
         }
+
         findings
     }
 
@@ -94,6 +97,7 @@ impl CertificateChecker<'_> {
                 ..failed_finding(entry, "not-yet-valid", Severity::High, reason)
             });
         }
+
         let remaining_secs = seconds_until(certificate.not_after, self.now);
         let expires_within =
             |limit: Duration| remaining_secs <= i64::try_from(limit.as_secs()).unwrap_or(i64::MAX);
@@ -103,6 +107,7 @@ impl CertificateChecker<'_> {
             _ if expires_within(self.warn_threshold) => (Status::Warn, Severity::Medium),
             _ => return None,
         };
+
         let reason = if remaining_secs > 0 {
             format!("{subject} expires in {}", format_duration(remaining_secs))
         } else {
@@ -129,12 +134,14 @@ impl CertificateChecker<'_> {
             Origin::Server(server) => (ports.contains(&server.port), [2379, 2380].contains(&server.port)),
             Origin::Kubeconfig { .. } => (false, false),
         };
+
         let leaf = &entry.chain[0];
         let hosts: Vec<&Host> = match (is_api, is_etcd) {
             (true, _) => platform.control_planes().collect(),
             (_, true) => platform.with_role(platform::Role::Etcd).collect(),
             _ => return Vec::new(),
         };
+
         let missing_san = |address: IpAddr, owner: &str| {
             let reason = format!("not valid for {owner} {address}: clients refuse it there");
             let fix = if is_api {
@@ -152,6 +159,7 @@ impl CertificateChecker<'_> {
                 ..failed_finding(entry, "san", Severity::High, reason)
             }
         };
+
         let has_san = |address: &IpAddr| leaf.ip_addresses.contains(address);
         let mut findings: Vec<_> = platform
             .network
@@ -160,6 +168,7 @@ impl CertificateChecker<'_> {
             .filter(|vip| is_api && !has_san(vip))
             .map(|vip| missing_san(*vip, "the virtual address"))
             .collect();
+
         let server_ip = match &entry.origin {
             Origin::Server(server) => server.host.parse::<IpAddr>().ok(),
             _ => None,
@@ -168,6 +177,7 @@ impl CertificateChecker<'_> {
             server_ip.is_some_and(|server_ip| host.addresses().any(|address| address == server_ip))
         };
         let has_any_host_san = || hosts.iter().any(|host| host.addresses().any(|address| has_san(&address)));
+
         if let (Some(host), Some(address)) = (hosts.iter().find(is_server_host), server_ip) {
             if !has_san(&address) {
                 findings.push(missing_san(address, &host.name));
@@ -178,6 +188,7 @@ impl CertificateChecker<'_> {
             // The certificate's host is unknown, but it must be valid for at least one of these hosts.
             findings.push(missing_san(example, "any host of the platform, such as"));
         }
+
         findings
     }
 }
@@ -195,6 +206,7 @@ fn check_signatures(entry: &ChainEntry, scan: &Scan) -> Option<Finding> {
     {
         return None;
     }
+
     let ca_by_name = authorities().find(|(_, authority)| authority.subject == last_certificate.issuer);
     let ca_in_same_source = authorities().find(|(ca_entry, _)| {
         ca_entry.source_index == entry.source_index && matches!(entry.origin, Origin::File { .. })
@@ -212,6 +224,7 @@ fn check_signatures(entry: &ChainEntry, scan: &Scan) -> Option<Finding> {
         }
         (None, None) => return None,
     };
+
     Some(Finding {
         current: Some(last_certificate.issuer.clone()),
         want: Some(format!("signed by {}", ca_entry.source)),
@@ -266,6 +279,7 @@ fn check_served_certificate(entry: &ChainEntry, scan: &Scan) -> Option<Finding> 
     if served_certificate.sha256 == expected_certificate.sha256 {
         return None;
     }
+
     let mismatch = Finding {
         current: Some(format!(
             "{}, from {}",
@@ -285,10 +299,12 @@ fn check_served_certificate(entry: &ChainEntry, scan: &Scan) -> Option<Finding> 
             format!("renewed but not restarted: the server still presents the certificate before {file}"),
         )
     };
+
     if expected_certificate.not_before > served_certificate.not_before {
         let fix = "restart the server: move its manifest out of /etc/kubernetes/manifests for 20 s and back";
         return Some(Finding { fix: Some(fix.into()), ..mismatch });
     }
+
     let reason = format!("the server presents another certificate than {file}, which is not newer");
     Some(Finding {
         check: "differs".into(),
@@ -330,6 +346,7 @@ fn renewal_hint(entry: &ChainEntry, certificate: &Certificate) -> String {
     if is_file("kubelet.crt") {
         return "the kubelet created it at its first start and never renews it: remove it and kubelet.key, restart the kubelet; or set serverTLSBootstrap".into();
     }
+
     if certificate.is_ca {
         return "kubeadm does not renew CAs: plan the rotation (kubernetes.io: manual rotation of CA certificates)".into();
     }
@@ -339,6 +356,7 @@ fn renewal_hint(entry: &ChainEntry, certificate: &Certificate) -> String {
     if is_file("kubelet.conf") || path.to_string_lossy().contains("kubelet") {
         return "the kubelet renews it itself: journalctl -u kubelet says why it did not".into();
     }
+
     match &entry.origin {
         Origin::Server(_) => "renew its file, then restart the server".into(),
         _ => "renew it where it was issued".into(),

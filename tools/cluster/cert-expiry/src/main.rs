@@ -143,15 +143,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         critical_threshold: *options.crit.min(options.warn),
         platform: platform.as_ref(),
     };
+
     let records = record::certificate_records(scan.chains.iter(), checker.now);
     let copies = record::certificate_records(scan.superseded.iter().map(|(entry, _)| entry), checker.now);
     for record in records.iter().chain(&copies) {
         out.emit(record)?;
     }
+
     let findings = checker.findings(&scan);
     for finding in &findings {
         out.emit(finding)?;
     }
+
     options.metrics.write_families(&metrics::metric_families(&records, &findings))?;
     match (scan.errors, scan.unreachable.first()) {
         (errors, _) if !errors.is_empty() => {

@@ -20,10 +20,12 @@ pub(crate) fn metric_families<'a>(records: &[Certificate], findings: &[Finding])
         ];
         (labels, record.not_after.parse::<cli::Timestamp>().map_or(f64::NAN, unix_seconds))
     });
+
     let count_findings = |statuses: &[Status]| {
         let finding_count = findings.iter().filter(|finding| statuses.contains(&finding.status)).count();
         vec![(Vec::new(), f64::from(u32::try_from(finding_count).unwrap_or(u32::MAX)))]
     };
+
     vec![
         MetricFamily {
             name: "cert_expiry_not_after_timestamp_seconds",

@@ -25,6 +25,7 @@ fn certificate_record(
         }
         Origin::Server(_) => (None, None),
     };
+
     let addresses = certificate.ip_addresses.iter().map(ToString::to_string);
     cluster_records::Certificate {
         source: entry.source.clone(),

@@ -103,6 +103,7 @@ impl Scan {
                 Error::invalid("looking for certificates", reason).hint("name folders, files or HOST:PORT")
             );
         }
+
         let mut scan = Self::default();
         if let Some(path) = expected {
             let certificates =
@@ -110,6 +111,7 @@ impl Scan {
             let leaf = certificates.into_iter().next();
             scan.expected_certificate = leaf.map(|leaf| (path.to_owned(), leaf));
         }
+
         let mut servers = Vec::new();
         for (source_index, source) in sources.iter().enumerate() {
             match source {
@@ -124,6 +126,7 @@ impl Scan {
                 Source::Path(path) => scan.scan_file(path, source_index, true),
             }
         }
+
         scan.files_in_use = static_pods::files_in_use(&scan.chains);
         scan.separate_superseded(sources);
         scan.scan_servers(&servers, deadline);
@@ -141,6 +144,7 @@ impl Scan {
             }
             superseded::find_replacement(entry, &self.chains).map(|replacement| replacement.source.clone())
         };
+
         let replacements: Vec<_> = self.chains.iter().map(find_replacement).collect();
         for (entry, replacement) in std::mem::take(&mut self.chains).into_iter().zip(replacements) {
             match replacement {
@@ -157,11 +161,13 @@ impl Scan {
                 return self.errors.push(format!("{}: {}", directory.display(), error_message(error)));
             }
         };
+
         let file_name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let rotated_prefixes: Vec<_> = entries
             .iter()
             .filter_map(|path| file_name(path).strip_suffix("-current.pem").map(|stem| format!("{stem}-")))
             .collect();
+
         for path in &entries {
             let file_name = file_name(path);
             let is_old_version =
@@ -189,6 +195,7 @@ impl Scan {
         let file_text = String::from_utf8_lossy(&file_bytes);
         let has_config_extension =
             path.extension().is_some_and(|extension| extension == "conf" || extension == "kubeconfig");
+
         if file_text.contains("-----BEGIN ")
             || !(has_config_extension || is_explicit && file_text.contains("clusters"))
         {
@@ -288,6 +295,7 @@ fn fetch_chain(server: &HostPort, deadline: Instant) -> Result<Vec<Certificate>,
         }),
         error => invalid_error(&error),
     })?;
+
     let chain =
         target.certificate_chain(deadline).map_err(|(phase, failure)| match (phase, failure.cause) {
             (Phase::Tls, Cause::Tls | Cause::Other) => FetchError::Invalid(format!("no TLS: {failure}")),

@@ -32,6 +32,7 @@ pub(crate) fn files_in_use(chains: &[ChainEntry]) -> Vec<FileInUse> {
             Origin::Server(_) => None,
         })
         .collect();
+
     let mut roots: BTreeSet<_> = scanned_files.iter().filter_map(|(path, _)| node_root(path)).collect();
     roots.insert(PathBuf::from("/"));
     let mut in_use = Vec::new();
@@ -42,6 +43,7 @@ pub(crate) fn files_in_use(chains: &[ChainEntry]) -> Vec<FileInUse> {
             let process = if files.is_empty() { None } else { pods.process(pod) };
             let modified =
                 process.as_ref().map_or_default(|process| pods.modified_since_start(process, &files));
+
             for file in &files {
                 let location = fs::canonicalize(node.path(file)).ok();
                 let outdated_since = if modified.contains(file) {
@@ -58,6 +60,7 @@ pub(crate) fn files_in_use(chains: &[ChainEntry]) -> Vec<FileInUse> {
             }
         }
     }
+
     in_use
 }
 
@@ -91,10 +94,12 @@ mod tests {
             fs::create_dir_all(dir.path().join(path).parent().unwrap()).unwrap();
             fs::write(dir.path().join(path), content).unwrap();
         }
+
         let path = dir.path().join("etc/kubernetes/scheduler.conf");
         let origin = Origin::Kubeconfig { path: path.clone(), field: String::new(), line: 1 };
         let chains =
             [ChainEntry { source: "scheduler.conf".into(), origin, source_index: 0, chain: Vec::new() }];
+
         // The process started 100 s after the boot.
         for (modified_at_secs, is_outdated) in [(1099, false), (1102, true)] {
             let modified_at = SystemTime::UNIX_EPOCH + Duration::from_secs(modified_at_secs);

@@ -28,12 +28,14 @@ pub(crate) fn find_replacement<'a>(copy: &ChainEntry, chains: &'a [ChainEntry]) 
     chains.iter().find(|entry| {
         let new = &entry.chain[0];
         let Some(path) = file_path(entry).filter(|_| new.not_after > old.not_after) else { return false };
+
         // With serverTLSBootstrap, the kubelet leaves the certificate of its first start behind.
         if copy_path.ends_with("kubelet.crt")
             && path == copy_path.with_file_name("kubelet-server-current.pem")
         {
             return true;
         }
+
         let copy_words = path_words(copy_path);
         let words = path_words(path);
         let is_marked = has_copy_word(&copy_words, &words);
@@ -130,6 +132,7 @@ mod tests {
         ] {
             assert_eq!(is_superseded(entry(old, 0), entry(new, 1)), expected, "{old} {new}");
         }
+
         assert!(!is_superseded(entry("pki/old/apiserver.crt", 1), entry("pki/apiserver.crt", 0)));
     }
 

@@ -95,6 +95,7 @@ pub(crate) fn list(platform: &Platform, args: &Args) -> Result<Vec<Artifact>> {
         let mirror = args.mirror.as_ref().or(kubernetes.mirror.as_ref());
         artifacts.push(kubernetes_key(platform, &kubernetes, mirror.map(String::as_str)));
     }
+
     if is_wanted(Kind::DockerKey, platform.packages.docker.is_some() || platform.cluster.runtime.is_some()) {
         let mirrors = [&args.docker_mirror, &args.mirror, &docker.mirror, &kubernetes.mirror];
         artifacts.push(docker_key(
@@ -103,6 +104,7 @@ pub(crate) fn list(platform: &Platform, args: &Args) -> Result<Vec<Artifact>> {
             mirrors.into_iter().flatten().next().map(String::as_str),
         ));
     }
+
     if is_wanted(Kind::Calico, true) {
         artifacts.extend(platform.cluster.cni.as_ref().map(calico).transpose()?);
     }
@@ -131,12 +133,14 @@ fn distributions(platform: &Platform) -> Vec<&'static str> {
             Some("centos" | "rocky" | "almalinux" | "ol") => &["centos"],
             _ => &["debian", "centos"],
         };
+
         for directory in directories {
             if !found.iter().any(|other| uses_apt(other) == uses_apt(directory)) {
                 found.push(directory);
             }
         }
     }
+
     found.sort_by_key(|directory| !uses_apt(directory));
     found
 }
@@ -191,6 +195,7 @@ fn calico(cni: &Cni) -> Result<Artifact> {
     let tag = known.map_or(version.as_str(), |(_, tag)| tag);
     let upstream =
         format!("https://raw.githubusercontent.com/projectcalico/calico/{tag}/manifests/calico.yaml");
+
     if cni.manifest.is_none() && tag.split('.').count() < 3 {
         return Err(Error::invalid(
             "looking for Calico's manifest",
@@ -198,6 +203,7 @@ fn calico(cni: &Cni) -> Result<Artifact> {
         )
         .hint("add the patch number to cluster.cni.calico"));
     }
+
     let location = cni.manifest.as_deref().unwrap_or(&upstream);
     let is_upstream = location == upstream;
     let suffix =
@@ -259,6 +265,7 @@ mod tests {
                 "https://raw.githubusercontent.com/projectcalico/calico/v3.31.7/manifests/calico.yaml"
             ]
         );
+
         assert_eq!(
             sources("rocky-9", "")[0],
             "https://pkgs.k8s.io/core:/stable:/v1.35/rpm/repodata/repomd.xml.key"

@@ -53,12 +53,14 @@ impl<'a> Fetcher<'a> {
             Source::Urls(urls) => &urls[..],
             Source::File(_) => &[],
         };
+
         let mut parts = Vec::new();
         let mut missing = None;
         for url in urls {
             let retry =
                 Retry::new(Duration::from_millis(300), Duration::from_secs(1)).max_attempts(MAX_ATTEMPTS);
             let failure = |error| Error::unavailable(format!("downloading {url}"), error);
+
             match retry.run(|| self.get(url)) {
                 Ok(part) => parts.push(part),
                 Err(error) if is_missing(&error) => {
@@ -70,11 +72,13 @@ impl<'a> Fetcher<'a> {
                 Err(error) => return Err(failure(error).hint(OFFLINE_HINT)),
             }
         }
+
         if parts.is_empty()
             && let Some(error) = missing
         {
             return Err(error);
         }
+
         let is_authentic = parts.iter().all(|part| part.is_authentic);
         let mut contents: Vec<_> = parts.into_iter().map(|part| part.content).collect();
         let keys = |content: &Vec<u8>| pki::openpgp::parse(content).map(|keyring| keyring.keys).ok();
@@ -86,6 +90,7 @@ impl<'a> Fetcher<'a> {
         if let Some(path) = url.strip_prefix("file:") {
             return Ok(Fetched { content: files::read(path.as_ref(), MAX_FILE_BYTES)?, is_authentic: true });
         }
+
         let deadline = Instant::now() + TIMEOUT;
         let mut url = url.to_owned();
         let mut is_authentic = !self.tls.insecure;
@@ -103,6 +108,7 @@ impl<'a> Fetcher<'a> {
                 }
             }
         }
+
         Err(http_client::Error::Request("too many redirects".to_owned()))
     }
 
@@ -130,12 +136,14 @@ impl<'a> Fetcher<'a> {
         let mut helm = Command::new("helm");
         helm.args(["pull", "--version", version, "--destination"]).arg(directory.path());
         helm.args(repo.iter().flat_map(|repo| ["--repo", repo]));
+
         // helm reads only strict PEM.
         let mut ca_file = tempfile::NamedTempFile::new().context(&context)?;
         if let Trust::Ca(pem) = &self.options.trust {
             ca_file.write_all(pem).context(&context)?;
             helm.arg("--ca-file").arg(ca_file.path());
         }
+
         let location = repo.unwrap_or(name);
         match self.proxy(location) {
             Proxy::Forced(proxy) => drop(
@@ -144,6 +152,7 @@ impl<'a> Fetcher<'a> {
             Proxy::Direct => drop(helm.env("NO_PROXY", "*")),
             Proxy::Environment(_) => {}
         }
+
         let output =
             process::run(helm.args(["--", name]), &RunOptions::with_timeout(timeout)).context(&context)?;
         let archive = directory.path().read_dir().context(&context)?.flatten().next();

@@ -127,6 +127,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut platform = input.parse_document(platform::parse)?;
     let document = std::path::absolute(&args.file).invalid("reading arguments")?;
     platform.resolve_paths(document.parent().unwrap_or(Path::new("/")));
+
     let saved = document.with_extension("downloads");
     let mut store = Store {
         fetcher: Fetcher::new(&platform, &args.tls, &args.proxy)?,
@@ -136,6 +137,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         is_recording: args.out.is_none(),
         comparison_time_left: COMPARISON_TIMEOUT,
     };
+
     let mut answer = Answer::Yes;
     let mut errors = Vec::new();
     for artifact in artifact::list(&platform, args)? {
@@ -145,6 +147,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Err(error) => errors.push(error),
         }
     }
+
     // Neither a wrong file nor an invalid document may pass for a missing network.
     errors.sort_by_key(|error| std::cmp::Reverse(error.status()));
     let last_error = if answer == Answer::Yes { errors.pop() } else { None };
@@ -176,6 +179,7 @@ impl Store<'_> {
             sha256: files::sha256_hex(content),
             verified_by,
         };
+
         let read =
             |path: &Path| files::read(path, MAX_FILE_BYTES).invalid(format!("reading {}", artifact.name));
         if let Source::File(path) = &artifact.source {
@@ -192,8 +196,10 @@ impl Store<'_> {
                     artifact.pinned.join(", ")
                 ));
             }
+
             return Ok(Ok(record(path, &content, Verification::Document)));
         }
+
         let saved_path = self.saved.join(&artifact.file_name);
         let saved = if saved_path.exists() { Some(read(&saved_path)?) } else { None };
         let fetched = match &saved {
@@ -205,6 +211,7 @@ impl Store<'_> {
             Some(fetched) => (&fetched.content[..], self.target.join(&artifact.file_name)),
             None => (saved.as_deref().unwrap_or_default(), saved_path),
         };
+
         let Some(identities) = trust::identify(artifact, content) else {
             let context = format!(
                 "reading {}",
@@ -213,6 +220,7 @@ impl Store<'_> {
             let fail = if fetched.is_some() { Error::unavailable } else { Error::invalid };
             return Err(fail(context, "it is not an OpenPGP key"));
         };
+
         let is_authentic = fetched.as_ref().is_none_or(|fetched| fetched.is_authentic);
         let verified_by = match trust::verify(artifact, &identities, &self.lock, is_authentic) {
             Ok(verified_by) => verified_by,
@@ -223,6 +231,7 @@ impl Store<'_> {
                 return Ok(Err(finding));
             }
         };
+
         if verified_by == Verification::FirstUse && self.is_recording {
             self.lock.record(&artifact.lock_name, &identities)?;
             cli::info(format!(
@@ -232,6 +241,7 @@ impl Store<'_> {
                 self.lock
             ));
         }
+
         if fetched.is_some() {
             let context = format!("writing {}", path.display());
             std::fs::create_dir_all(&self.target).context(&context)?;
@@ -248,6 +258,7 @@ impl Store<'_> {
         let started_at = Instant::now();
         let published = self.fetcher.pull_chart(name, repo.as_deref(), version, self.comparison_time_left);
         self.comparison_time_left = self.comparison_time_left.saturating_sub(started_at.elapsed());
+
         match published {
             Ok(chart) if files::sha256_hex(&chart.content) == saved_checksum => {}
             Ok(_) => cli::warn_with_hint(
@@ -280,6 +291,7 @@ impl Store<'_> {
                 hint,
             );
         };
+
         let hint = "run cluster-download where there is internet, and copy its files beside the document";
         let fetched =
             self.fetcher.fetch(artifact).inspect_err(|error| warn(&error.to_string(), hint)).ok()?;
@@ -294,6 +306,7 @@ impl Store<'_> {
             );
             return None;
         }
+
         Some(fetched)
     }
 }

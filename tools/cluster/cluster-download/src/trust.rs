@@ -56,10 +56,12 @@ pub(crate) fn verify(
         finding.reference(artifact.source.to_string());
         Err(Box::new(finding))
     };
+
     let rule = if artifact.is_key() { FINGERPRINT_RULE } else { CHECKSUM_RULE };
     let compare = |expected: &[String], verified_by, otherwise: &str| {
         if is_within(expected) { Ok(verified_by) } else { refuse(rule, expected, otherwise) }
     };
+
     if !artifact.pinned.is_empty() {
         compare(&artifact.pinned, Verification::Document, "")
     } else if !artifact.shipped.is_empty() && (artifact.is_upstream || is_within(&artifact.shipped)) {
@@ -79,6 +81,7 @@ pub(crate) fn verify(
                 format!("if its publisher confirms it, add {field}"),
             );
         }
+
         Ok(Verification::FirstUse)
     } else {
         refuse(UNVERIFIED_RULE, &[], "")
@@ -102,6 +105,7 @@ mod tests {
         if !recorded.is_empty() {
             lock.record("key", &list(recorded)).unwrap();
         }
+
         let artifact = Artifact {
             kind: Kind::DockerKey,
             name: "key".into(),

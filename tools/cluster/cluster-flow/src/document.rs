@@ -50,17 +50,20 @@ impl Document {
         } else {
             text.clone()
         };
+
         let as_written = platform.clone();
         let input = Input::File(path.to_owned());
         platform.map_paths(&|path| {
             let located = input.locate(path);
             std::path::absolute(&located).map_or(located, |path| path.display().to_string())
         });
+
         let local_text = if platform == as_written {
             text.clone()
         } else {
             serde_json::to_string(&platform).invalid("printing the document")?
         };
+
         let mut directory = std::path::absolute(path).context("locating the document")?;
         directory.pop();
         platform.resolve_paths(&directory);

@@ -166,11 +166,13 @@ impl Run {
         let missing = std::mem::take(&mut self.findings.missing);
         self.report.records(&missing);
         self.findings.is_unresolved |= missing.iter().any(|finding| finding.status == Status::Unknown);
+
         let failures = missing.iter().filter(|finding| finding.status == Status::Fail);
         let checks: BTreeSet<_> = failures.map(|finding| finding.check.as_str()).collect();
         if checks.is_empty() {
             return Ok(());
         }
+
         let has_any = |names: &[&str]| names.iter().any(|name| checks.contains(name));
         let has_no_login = has_any(&["unreachable", "host-key", "login"]);
         let list = checks.iter().copied().collect::<Vec<_>>().join(", ");
@@ -178,6 +180,7 @@ impl Run {
             let status = if has_no_login || has_any(&["repository-unavailable", "download"]) { 3 } else { 1 };
             return self.refuse(status, format!("refused before any change; see the findings: {list}"));
         }
+
         self.findings.is_unresolved = true;
         self.report.closing_line = Some(format!("this plan cannot be applied yet; see the findings: {list}"));
         Ok(())

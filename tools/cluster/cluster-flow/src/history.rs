@@ -41,6 +41,7 @@ impl Run {
         if changes.is_empty() && self.has_lock && self.is_applying && self.report.change_count > 0 {
             changes.push(plural(self.report.change_count, "step"));
         }
+
         let state = if is_complete {
             "done"
         } else {
@@ -67,6 +68,7 @@ impl Run {
         if results.iter().all(|result| result.error.is_some()) {
             self.report.message("no control plane has noted this run in its history");
         }
+
         Ok(())
     }
 }

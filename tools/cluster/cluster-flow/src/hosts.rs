@@ -84,6 +84,7 @@ impl Hosts {
             }
             cli::warn_with_hint(term.message, term.hint);
         }
+
         let host = |entry| Rc::new(Host { is_selected: selector.matches(&entry), entry, state: None });
         let hosts = Self(entries.into_iter().map(host).collect());
         if hosts.selected().is_empty() {

@@ -54,13 +54,16 @@ impl Run {
             let name = machines.get(entry).map(|machine| machine.short_name());
             name.is_some_and(|name| name != entry && entries.contains(name.as_str()))
         };
+
         for (host, machine) in hosts.iter().filter_map(|host| Some((host, host.machine()?))) {
             let name = machine.short_name();
             let cluster = self.cluster();
+
             // A clone keeps the name of its original, and a new machine may have a name that has been passed on.
             let is_swapped = has_name_of_other_entry(host.name())
                 && machines.get(name.as_str()).is_none_or(|namesake| namesake.short_name() != name)
                 && (has_name_of_other_entry(&name) || host.has_joined());
+
             if let Some(finding) = self.check_address(host, machine) {
                 findings.push(finding);
             } else if let Some(owner) = owners.insert(machine, host.name()) {
@@ -83,12 +86,14 @@ impl Run {
                 findings.push(finding.with_values(Some(&machine.cluster), Some(&cluster)));
             }
         }
+
         findings
     }
 
     fn check_address(&self, host: &Host, machine: &Machine) -> Option<HostFinding> {
         let entry = &host.entry;
         let wanted: Vec<_> = entry.ip.map(IpAddr::V4).into_iter().chain(entry.ip6.map(IpAddr::V6)).collect();
+
         // A cloud's public address leads to a machine that does not have it.
         let is_reached_by_address = entry.ssh.host.is_none() && self.options.ssh_config.is_none();
         let is_known_by_name =
@@ -96,6 +101,7 @@ impl Run {
         if is_known_by_name || wanted.iter().any(|address| machine.addresses.contains(address)) {
             return None;
         }
+
         let list =
             |addresses: &[IpAddr]| addresses.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(", ");
         let login = login_command(host, &self.options);
@@ -103,6 +109,7 @@ impl Run {
             format!("`{login}` leads to the machine {}, which lacks this entry's address", machine.hostname);
         let fix = "correct the entry's ssh.host and ssh.port, or your ssh configuration; if the machine is right, correct ip";
         let mut finding = self.finding(host.name(), "identity", why, fix);
+
         if machine.addresses.is_empty() {
             finding.status = Status::Unknown;
             finding.why =
@@ -132,6 +139,7 @@ impl Run {
                 findings.push(finding.with_values(list(current).as_deref(), list(want.clone()).as_deref()));
             }
         }
+
         self.refuse_machines(&findings)
     }
 

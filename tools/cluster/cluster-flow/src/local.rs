@@ -162,6 +162,7 @@ impl Run {
                 None => absent.push(*name),
             }
         }
+
         let Some(first) = absent.first() else { return Ok(paths) };
         Err(Error::invalid("", format!("not in the PATH: {}", absent.join(" ")))
             .hint(install_hint(first, "cluster")))

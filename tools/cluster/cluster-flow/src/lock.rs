@@ -59,6 +59,7 @@ impl ClusterLock {
     pub(crate) fn acquire(request: &LockRequest) -> cli::Result<Option<Self>> {
         let holder = holder_name(request.flow);
         let mut hosts: Vec<_> = request.hosts.iter().map(|host| &host.entry).collect();
+
         // Two runs ask in the same order, so that one of them gets all hosts.
         hosts.sort_by_key(|host| &host.name);
         let logins = hosts.iter().map(|host| Login::new(host, request)).collect::<cli::Result<Vec<_>>>()?;
@@ -72,9 +73,11 @@ impl ClusterLock {
                 None => {}
             }
         }
+
         if held.is_empty() {
             return Ok(None);
         }
+
         let state = Arc::new(State { holder, held_count: held.len().into(), successor: OnceLock::new() });
         for (session, login) in held {
             let state = Arc::clone(&state);
@@ -88,6 +91,7 @@ impl ClusterLock {
         let lost =
             |reason: String| Err(Error::unavailable("the cluster's lock is lost", reason).hint("run again"));
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
+
         loop {
             if let Some(successor) = self.0.successor.get() {
                 return lost(format!("another run has taken it: {successor}"));
@@ -127,6 +131,7 @@ impl State {
                 return Some(session);
             }
         }
+
         None
     }
 }
@@ -158,6 +163,7 @@ impl Login {
         let sharing = vec![format!("ControlPath={control_path}/%C"), "ControlMaster=no".to_owned()];
         let mut ssh_args = client::batch_args(CONNECT_TIMEOUT, options.accept_new, sharing);
         ssh_args.extend(client::destination_args(host, options.ssh_config.as_deref().map(Path::new)));
+
         ssh_args.push(
             sudo.command(&format!("bash -c {}", values::quoting::shell_word(include_str!("lock.sh")))).into(),
         );

@@ -77,6 +77,7 @@ impl Run {
             return self
                 .stop_with(&Reply { status: if reply.status < 2 { 3 } else { reply.status }, ..reply });
         }
+
         let mut hosts = hosts.clone();
         for host in hosts.iter_mut() {
             host.state = results.get(host.name()).and_then(HostState::find);
@@ -101,6 +102,7 @@ impl Run {
                 findings.push(finding);
             }
         }
+
         Ok((hosts.without(&hosts.named(findings.iter().map(HostFinding::host))), findings))
     }
 
@@ -119,11 +121,13 @@ impl Run {
                 finding.fix.as_deref().unwrap_or_default(),
             );
         }
+
         self.refuse_machines(&wrong)?;
         let mut states: BTreeMap<_, _> = hosts.iter().map(|host| (host.name(), host.state.clone())).collect();
         for host in self.inventory.iter_mut() {
             host.state = states.remove(host.name()).flatten().filter(|state| state.uid == 0);
         }
+
         self.has_logged_in = true;
         let mut down = Vec::new();
         let mut failed = BTreeSet::new();
@@ -136,11 +140,13 @@ impl Run {
                 self.findings.missing.push(self.login_finding(host, result));
             }
         }
+
         if !self.report.is_text() {
             let has_failed =
                 |line: &&str| Outline::parse(line).host.is_some_and(|host| failed.contains(&host));
             self.report.lines(reply.text.lines().filter(has_failed));
         }
+
         self.leave_out(down);
         Ok(())
     }
@@ -176,6 +182,7 @@ impl Run {
         if self.is_plan() || hosts.is_empty() {
             return Ok(());
         }
+
         let control_path = &self.control_path();
         self.has_lock = self.system.lock(&LockRequest {
             flow: &self.flow,
@@ -183,6 +190,7 @@ impl Run {
             options: &self.options,
             control_path,
         })?;
+
         if self.has_lock {
             self.host_dirs.mark_locked();
         } else if self.has_logged_in {
@@ -247,6 +255,7 @@ impl Run {
                 "install bash, and give the user a login shell",
             ),
         };
+
         let mut finding = self.finding(host.name(), check, why, fix);
         if !matches!(result.error, None | Some(SshError::HostKey | SshError::Auth)) {
             finding.current = Some(result.failure_reason());

@@ -81,6 +81,7 @@ impl Options {
             });
             hint.into_iter().fold(invalid(error), Error::hint)
         })?;
+
         // An unset shell variable must not select all hosts or parts.
         for arg in command.get_opts() {
             if matches.get_raw(arg.get_id().as_str()).into_iter().flatten().any(std::ffi::OsStr::is_empty) {
@@ -90,6 +91,7 @@ impl Options {
                 ));
             }
         }
+
         let mut options = Self::from_arg_matches(&matches).map_err(invalid)?;
         options.has_arguments = !words.is_empty();
         options.read_operands(flow)?;
@@ -104,6 +106,7 @@ impl Options {
         {
             self.is_plan = self.operands.remove(0) == "plan";
         }
+
         let is_changing = !["cluster-backup", "cluster-bundle", "cluster-kubeconfig"].contains(&flow);
         let default = std::env::var_os("BAREPLANE_PLATFORM").filter(|path| !path.is_empty());
         self.file = match (&[&self.platform[..], &self.operands].concat()[..], default) {

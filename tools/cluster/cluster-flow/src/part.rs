@@ -179,6 +179,7 @@ impl Run {
                 ready_parts.push((part.title(), part.prepare(self, flow)?));
             }
         }
+
         self.finish_preflight()?;
         self.is_applying = !self.is_plan();
         self.report.set_remaining_steps(self.count_steps(parts));

@@ -138,6 +138,7 @@ impl Report {
         {
             self.system.print(Stream::Stderr, &total);
         }
+
         if let Some(line) = &self.closing_line {
             self.system.print(Stream::Stderr, &format!("{}: {line}", self.flow));
         }

@@ -54,12 +54,14 @@ impl Run {
             let readers = if self.may_have_unfinished_roll() { self.hosts().joined() } else { hosts.clone() };
             self.provide_files(&readers, step)?;
         }
+
         let selector = self.selector(&self.available(hosts));
         let mut line =
             words(&["node-roll", subcommand, "--commands", &self.commands_dir(), "--select", &selector]);
         if !roll.name.is_empty() {
             line.push(format!("--name={}", roll.name));
         }
+
         let downtime = flag("allow-downtime", self.options.allow_downtime)
             .into_iter()
             .filter(|flag| !roll.options.contains(flag));
@@ -68,6 +70,7 @@ impl Run {
                 .concat(),
         );
         line.extend(words(&["--snapshot", &self.work.snapshot(), &self.document.path]));
+
         if let Some(args) = roll.step.as_ref().map(Remote::to_args) {
             if args.contains(&Arg::NoTimeout) {
                 line.push(format!("--host-timeout={NO_TIME_LIMIT}"));
@@ -78,6 +81,7 @@ impl Run {
             line.push("--".into());
             line.extend(args.iter().map(|arg| arg.render(&self.host_dirs.path())));
         }
+
         Ok(line)
     }
 
@@ -114,6 +118,7 @@ impl Run {
                 )?;
             }
         }
+
         outcome
     }
 
@@ -141,14 +146,17 @@ impl Run {
         let reply = self.local(&line)?;
         let mut findings = reply.findings()?;
         let warnings: Vec<_> = findings.extract_if(.., |finding| finding.status == Status::Warn).collect();
+
         findings.retain(|finding| finding.is_failing());
         if reply.status != 0 && findings.is_empty() {
             return self.stop_with(&reply);
         }
+
         self.report.records(&warnings);
         for finding in &mut findings {
             finding.severity = Severity::Critical;
         }
+
         if self.is_plan() { &mut self.findings.missing } else { &mut self.findings.differences }
             .extend(findings);
         Ok(())

@@ -90,6 +90,7 @@ impl Run {
         let document = Document::read(&options.file, &options.accept)?;
         let platform = &document.platform;
         options.commands = options.commands.or_else(|| platform.defaults.commands.clone());
+
         let work = WorkDir::create(&document)?;
         Ok(Self {
             flow: flow.to_owned(),
@@ -145,6 +146,7 @@ impl Run {
         if self.options.has_arguments || !self.system.terminal().has_stderr {
             return Ok(());
         }
+
         let hosts = plural(self.inventory.len(), "host");
         let seconds = NOTICE_DELAY.as_secs();
         self.report.message(format!(
@@ -167,6 +169,7 @@ impl Run {
         let outer = self.report.held.replace(Vec::new());
         let outcome = work(self);
         let lines = std::mem::replace(&mut self.report.held, outer).unwrap_or_default();
+
         match outcome {
             Ok(value) => Ok((Ok(value), lines)),
             Err(Stop::Status(status)) => Ok((Err(status), lines)),
@@ -188,13 +191,16 @@ impl Run {
                 error.status()
             }
         };
+
         self.early_traffic_check = None;
         self.system.begin_cleanup();
         if let Some((hosts, command)) = self.on_exit.take() {
             self.query(&hosts, &command).ok();
         }
+
         self.note_end(status, outcome.is_ok());
         self.remove_host_dirs().ok();
+
         // A preflight that ends early still shows what it has found.
         self.report.records(&self.findings.missing);
         self.report.finish(status, outcome.is_ok());

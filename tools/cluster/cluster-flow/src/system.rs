@@ -107,6 +107,7 @@ impl Process for ChildProcess {
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
+
         let status = self.child.wait().unavailable(&self.context)?;
         check_signal(self.stop.as_deref())?;
         let code = status.code().ok_or_else(|| Error::unavailable(&self.context, status))?;
@@ -130,12 +131,14 @@ impl System for Machine {
         if let Some((lock, stop)) = self.lock.get().zip(stop.as_deref()) {
             lock.confirm(stop)?;
         }
+
         check_signal(stop.as_deref())?;
         let context = format!("running {}", words[0]);
         let stdin =
             stdin.map(File::open).transpose().context(&context)?.map_or_else(Stdio::null, Stdio::from);
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
+
         let mut child = command.spawn().context(&context)?;
         let (sender, lines) = mpsc::channel();
         forward_lines(child.stdout.take(), Stream::Stdout, sender.clone());

@@ -127,6 +127,7 @@ fn describe_access(access: &Access) -> String {
         (Some(user), None) => user.clone(),
         (None, group) => format!("the group {}", group.as_deref().unwrap_or_default()),
     };
+
     let role = access.role.as_ref().map_or("no role".to_owned(), |role| format!("the role {role}"));
     let namespace =
         access.binding.as_ref().and_then(|path| path.strip_prefix("rolebinding/")?.split_once('/'));
@@ -160,6 +161,7 @@ impl Renderer {
             self.add(entry);
             return Vec::new();
         }
+
         let mut lines = self.flush();
         match kind.as_str() {
             "" if line.starts_with('[') => lines.push(printable(line)),
@@ -170,6 +172,7 @@ impl Renderer {
                 lines.extend(self.wrap("  ", 6, &text));
             }
         }
+
         lines
     }
 
@@ -183,6 +186,7 @@ impl Renderer {
             self.changes += 1;
             self.changed_hosts.insert(subject.clone());
         }
+
         self.findings += usize::from(matches!(entry.status.as_deref(), Some("fail" | "unknown")));
         entry.target.take_if(|target| *target == subject);
         let position = self.pending.len();
@@ -213,6 +217,7 @@ impl Renderer {
                 format!("{:HOST_COLUMN$}{}", "", list_hosts(hosts, self.width.saturating_sub(HOST_COLUMN))),
             ],
         };
+
         for line in entry.diff.iter().flat_map(|diff| diff.lines()).map(printable) {
             let room = self.width - 9;
             lines.push(if length(&line) > room + 3 {
@@ -229,6 +234,7 @@ impl Renderer {
         let text = join(&[&entry.target, &entry.file, &entry.why]);
         let mut lines =
             self.wrap("  ", 6, &format!("{status} {} ({}): {text}", entry.check, list_hosts(hosts, 40)));
+
         // The flow runs these commands itself.
         let is_own_step = |fix: &str| {
             let command = fix.trim_end_matches(" continues").strip_circumfix('`', " apply`");
@@ -238,6 +244,7 @@ impl Renderer {
             .fix
             .clone()
             .map(|fix| if is_own_step(&fix) { format!("run `{} apply`", self.tool) } else { fix });
+
         for (label, value) in [("found:", &entry.current), ("want:", &entry.want), ("fix:", &fix)] {
             for value in value.iter().filter(|value| !value.is_empty()) {
                 lines.extend(self.wrap(&format!("      {label:7}"), 13, value));
@@ -248,6 +255,7 @@ impl Renderer {
             Some(url) => lines.push(format!("      see:   {url}")),
             None => {}
         }
+
         lines
     }
 
@@ -327,6 +335,7 @@ impl Renderer {
         if self.changes + self.findings + self.steps == 0 && status > 1 {
             return None;
         }
+
         let is_stopped = status != 0 && !is_complete;
         let outcome = match (is_stopped, self.is_plan) {
             (true, true) => "Plan stopped; nothing was changed",
@@ -335,6 +344,7 @@ impl Renderer {
             (false, false) if status == 0 => "Done",
             (false, false) => "Done, with problems",
         };
+
         let change = if is_stopped && self.is_plan { "pending change" } else { "change" };
         let hosts = plural(self.changed_hosts.len(), "host");
         let counts = [
@@ -347,6 +357,7 @@ impl Renderer {
         if totals.is_empty() && self.others == 0 && !(is_stopped && self.is_plan) {
             totals.push("no changes".into());
         }
+
         if self.findings > 0 {
             totals.push(plural(self.findings, "finding"));
         }

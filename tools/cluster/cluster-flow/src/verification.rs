@@ -67,6 +67,7 @@ impl Run {
         let others = reply.without("finding");
         let has_verdict = !findings.is_empty();
         findings.retain(|finding| !ignored.contains(finding.target.as_str()));
+
         let unchecked: Vec<_> =
             findings.iter().filter(|finding| finding.check == "traffic-not-checked").collect();
         if let Some(reason) = unchecked.first().and_then(|finding| finding.current.as_ref()) {
@@ -76,6 +77,7 @@ impl Run {
         if reply.status == 0 && findings.iter().all(|finding| finding.status != Status::Unknown) {
             return Ok(true);
         }
+
         findings.retain(|finding| finding.is_failing());
         self.report.records(&findings);
         self.report.lines(&others);

@@ -40,6 +40,7 @@ pub(crate) fn findings(
     {
         findings.push(nodes::NODE_LIST_RULE.unknown(CLUSTER_TARGET, &error.message));
     }
+
     let nodes = snapshot.nodes.as_deref().unwrap_or_default();
     for group in groups {
         findings.extend(match group {
@@ -58,6 +59,7 @@ pub(crate) fn findings(
             }
         });
     }
+
     findings
 }
 

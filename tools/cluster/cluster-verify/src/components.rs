@@ -135,6 +135,7 @@ pub(crate) fn check(args: &ComponentsArgs) -> cli::Result<Vec<Finding>> {
     };
     let host = platform.host(&name).ok_or_else(unknown)?;
     let mut survey = Survey { args, host, rates: Rates::load(&args.state), findings: Vec::new() };
+
     if host.has_role(Role::ControlPlane) {
         let config = args.cluster.config()?;
         let cluster = &platform.cluster;
@@ -145,6 +146,7 @@ pub(crate) fn check(args: &ComponentsArgs) -> cli::Result<Vec<Finding>> {
             platform.network.api_port,
             API_SERVER,
         );
+
         // These two sign their own certificates, which exist only in their memory. The requests stay on this host.
         let config = config.with_trust(Trust::Insecure);
         for (component, flags, port, rules) in [
@@ -155,9 +157,11 @@ pub(crate) fn check(args: &ComponentsArgs) -> cli::Result<Vec<Finding>> {
             survey.check_server(component, &config, local_addresses(host), port, rules);
         }
     }
+
     if args.state.path().is_some() && maintenance::identify::etcd_hosts(&platform).contains(&host) {
         survey.check_etcd(&platform.cluster.etcd.flags)?;
     }
+
     if host.has_role(Role::Lb)
         && let Some(balancing) = &platform.load_balancing
     {
@@ -167,6 +171,7 @@ pub(crate) fn check(args: &ComponentsArgs) -> cli::Result<Vec<Finding>> {
             survey.findings.extend(crate::proxies::check(&host.name, &statistics, &mut survey.rates));
         }
     }
+
     survey.rates.save(&args.state);
     Ok(survey.findings)
 }
@@ -228,6 +233,7 @@ impl Survey<'_> {
                 client.get(&format!("http://{}/metrics", SocketAddr::new(address, port)), deadline);
             response.and_then(Response::error_for_status)?.text(MAX_PAGE_BYTES)
         };
+
         if let Some((target, page)) = self.first_response("etcd", local_addresses(self.host).map(fetch)) {
             self.findings.extend(self.rates.judge(&target, &page, ETCD));
             self.findings.extend(check_growth(&target, &page, &mut self.rates));

@@ -56,6 +56,7 @@ pub(crate) fn check(client: &Client, rates: &mut Rates, deadline: Instant) -> cl
         let target =
             Subject::Component { component: Component::Kubelet, host: &node.metadata.name }.to_string();
         let (rates, findings) = &mut *shared.lock().unwrap_or_else(PoisonError::into_inner);
+
         match page {
             Ok(page) => {
                 let reference = Some(Origin::Kubelet(&node.metadata.name).to_reference());
@@ -70,13 +71,16 @@ pub(crate) fn check(client: &Client, rates: &mut Rates, deadline: Instant) -> cl
             }
         }
     };
+
     thread::scope(|scope| {
         for share in nodes.chunks(nodes.len().div_ceil(MAX_PARALLEL).max(1)) {
             scope.spawn(|| share.iter().for_each(&check_node));
         }
     });
+
     let (_, mut findings) = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
     findings.sort_by_key(|finding| (finding.target.clone(), finding.check.clone()));
+
     // Several nodes may have the same volume.
     findings.dedup_by(|later, first| (&later.target, &later.why) == (&first.target, &first.why));
     Ok(findings)
@@ -93,6 +97,7 @@ fn check_volumes(page: &str) -> Vec<Finding> {
             })
             .collect()
     };
+
     let mut findings = Vec::new();
     for (kind, [free, used, total]) in [
         ("space", ["available_bytes", "used_bytes", "capacity_bytes"]),
@@ -100,6 +105,7 @@ fn check_volumes(page: &str) -> Vec<Finding> {
     ] {
         let free = by_claim(free);
         let used = by_claim(used);
+
         // The kubelet reports zero for what a driver leaves out, as for a block device.
         let has_figures =
             |claim: &String, total: f64| total > 0.0 && used.get(claim).is_none_or(|used| *used > 0.0);
@@ -112,6 +118,7 @@ fn check_volumes(page: &str) -> Vec<Finding> {
             }
         }
     }
+
     findings
 }
 
@@ -126,6 +133,7 @@ mod tests {
             let names = ["available_bytes", "capacity_bytes", "inodes_free", "inodes"].iter().zip(values);
             names.map(move |(name, value)| format!("kubelet_volume_stats_{name}{{namespace=\"shop\",persistentvolumeclaim=\"{claim}\"}} {value}\n"))
         });
+
         assert_eq!(
             check_volumes(&lines.collect::<String>()),
             [

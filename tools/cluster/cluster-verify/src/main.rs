@@ -260,6 +260,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let wait_deadline = Instant::now() + *options.wait;
     let platform = options.file.parse_document(platform::parse)?;
     let external_records = ExternalRecords::read(options.vip.as_ref(), options.etcd.as_ref())?;
+
     let groups = options.selected_groups(&platform)?;
     let progress = Progress::default();
     let findings = loop {
@@ -278,6 +279,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 }
             }
         };
+
         match retry_reason {
             Some(reason) if Instant::now() + POLL_INTERVAL < wait_deadline => {
                 progress.update(format!("not yet well: {reason}"));
@@ -306,6 +308,7 @@ impl RunArgs {
                 Error::invalid("reading arguments", reason).hint("give --kubeconfig in place of --objects")
             );
         }
+
         let is_selected =
             |group: &CheckGroup| self.checks.is_empty() && group.is_default() || self.checks.contains(group);
         let groups = CheckGroup::value_variants().iter().copied().filter(is_available).filter(is_selected);
@@ -326,18 +329,21 @@ impl RunArgs {
         if let Some(input) = &self.objects {
             return objects::read_snapshot(input).map(check);
         }
+
         let (snapshot, client) =
             Snapshot::fetch(&self.cluster.config()?, platform, groups, Instant::now() + *self.timeout)?;
         let mut findings = check(snapshot);
         if groups.contains(&CheckGroup::Redundancy) {
             findings.extend(redundancy::check(&client, platform, Instant::now() + *self.timeout)?);
         }
+
         let mut read_only_claims = std::collections::BTreeSet::new();
         if groups.contains(&CheckGroup::Workloads) {
             let verdict = workloads::check(&client, platform, *self.timeout);
             findings.extend(verdict.findings);
             read_only_claims = verdict.read_only_claims;
         }
+
         if groups.contains(&CheckGroup::Kubelets) {
             let mut rates = rates::Rates::load(&self.state);
             findings.extend(kubelets::check(&client, &mut rates, Instant::now() + *self.timeout / 2)?);
@@ -346,6 +352,7 @@ impl RunArgs {
             });
             rates.save(&self.state);
         }
+
         if groups.contains(&CheckGroup::Traffic) {
             let is_skipped = |finding: &Finding| match finding.check.as_str() {
                 "dns-traffic" => self.skip.contains(&CheckGroup::Coredns),
@@ -358,6 +365,7 @@ impl RunArgs {
                     .filter(|finding| !is_skipped(finding)),
             );
         }
+
         Ok(findings)
     }
 }

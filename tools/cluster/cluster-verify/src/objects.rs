@@ -45,6 +45,7 @@ fn build_snapshot(items: &[Value]) -> cli::Result<Snapshot> {
             .iter()
             .any(|name| value["metadata"]["labels"]["kubernetes.io/service-name"] == *name)
     };
+
     let is_calico_node = |value: &Value| value["metadata"]["name"] == "calico-node";
     let in_kube_system = |name: &'static str| {
         move |value: &Value| {
@@ -81,6 +82,7 @@ fn find_all<T: DeserializeOwned>(
             is_not_found: false,
         }));
     }
+
     let matching_objects = objects_of_kind.into_iter().filter(|item| filter(item));
     matching_objects
         .map(|item| T::deserialize(item.clone()).invalid(format!("reading a {kind}")))

@@ -22,6 +22,7 @@ pub(crate) fn check(host: &str, statistics: &str, rates: &mut Rates) -> Vec<Find
         let name = format!("{proxy}/{object}");
         let target =
             Subject::Component { component: Component::Haproxy { proxy: Some(&name) }, host }.to_string();
+
         if queued > MAX_QUEUED || queue_time_ms > MAX_QUEUE_TIME_MS {
             findings.push(warning(
                 "proxy-queue",
@@ -36,6 +37,7 @@ pub(crate) fn check(host: &str, statistics: &str, rates: &mut Rates) -> Vec<Find
                 format!("it uses {sessions} of its {limit} sessions"),
             ));
         }
+
         // A backend's counters include those of its servers.
         if object == "BACKEND"
             && let Some((errors, minutes)) =
@@ -49,6 +51,7 @@ pub(crate) fn check(host: &str, statistics: &str, rates: &mut Rates) -> Vec<Find
             ));
         }
     }
+
     findings
 }
 

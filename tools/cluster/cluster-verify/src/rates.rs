@@ -99,6 +99,7 @@ impl Rates {
         if readings.last().is_none_or(|(time, _)| self.now - time >= MIN_INTERVAL_SECONDS) {
             readings.push((self.now, value));
         }
+
         let (time, first) = readings[0];
         if self.now - time >= MIN_INTERVAL_SECONDS {
             Some((value - first, (self.now - time) / 60.0))
@@ -140,6 +141,7 @@ impl Rates {
                 (total - fast, total, format!("take more than {limit:.1} s"))
             }
         };
+
         let ((bad, _), (total, _)) = increase("bad", bad).zip(increase("total", total))?;
         let percent = 100.0 * bad / total;
         if bad >= MIN_EVENTS && percent > MAX_PERCENT {

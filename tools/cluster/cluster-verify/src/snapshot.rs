@@ -82,6 +82,7 @@ impl Snapshot {
             .iter()
             .map(|vip| (vip.to_string(), server_url(*vip, balanced_port)))
             .collect();
+
         if let Some((host, port)) = platform.api_endpoint() {
             let url = host
                 .parse()
@@ -89,11 +90,13 @@ impl Snapshot {
             vips.retain(|(_, vip_url)| platform.has_balancers() && *vip_url != url);
             vips.push((host.to_owned(), url));
         }
+
         let mut endpoints = vec![(String::new(), config.server().to_owned())];
         endpoints.extend(servers.iter().cloned());
         if groups.contains(&CheckGroup::Vip) {
             endpoints.extend(vips);
         }
+
         // Use only half of the time, so that a hanging server leaves time for the requests that follow.
         let now = Instant::now();
         let mut probes = probe_servers(
@@ -103,6 +106,7 @@ impl Snapshot {
             now + deadline.saturating_duration_since(now) / 2,
         )?;
         let client = choose_client(config, &default_client, &probes[..=servers.len()])?;
+
         // An API server without etcd takes seconds to fail `/readyz`, so read the objects meanwhile.
         let mut snapshot = thread::scope(|scope| {
             for probe in &mut probes[1..] {
@@ -110,6 +114,7 @@ impl Snapshot {
             }
             Self::fetch_objects(&client, groups, deadline)
         })?;
+
         let mut api_servers = probes.into_iter().skip(1).map(|probe| probe.server);
         snapshot.servers = api_servers.by_ref().take(servers.len()).collect();
         snapshot.vips = api_servers.collect();
@@ -126,6 +131,7 @@ impl Snapshot {
                     is_needed($groups).then(|| scope.spawn(move || $call))
                 };
             }
+
             let nodes = fetch_if_needed!(
                 &[
                     CheckGroup::Nodes,
@@ -136,6 +142,7 @@ impl Snapshot {
                 ],
                 client.list::<Node>("/api/v1/nodes", "", deadline)
             );
+
             let leases = fetch_if_needed!(
                 &[CheckGroup::Time],
                 client.list::<Lease>(
@@ -144,11 +151,13 @@ impl Snapshot {
                     deadline
                 )
             );
+
             let coredns = fetch_if_needed!(
                 &[CheckGroup::Coredns],
                 client
                     .get::<Deployment>("/apis/apps/v1/namespaces/kube-system/deployments/coredns", deadline)
             );
+
             let service = fetch_if_needed!(&[CheckGroup::Coredns], fetch_dns_service(client, deadline));
             let slices = fetch_if_needed!(
                 &[CheckGroup::Coredns],
@@ -159,6 +168,7 @@ impl Snapshot {
                     deadline
                 )
             );
+
             let calico = fetch_if_needed!(&[CheckGroup::Calico], fetch_calico_node(client, deadline));
             let pools = fetch_if_needed!(&[CheckGroup::Calico], fetch_ip_pools(client, deadline));
             let nodes = nodes.map(ScopedJoinHandle::join);
@@ -167,6 +177,7 @@ impl Snapshot {
             {
                 return Err(Error::invalid(format!("asking {} for the nodes", client.server()), error));
             }
+
             Ok(Self {
                 nodes: into_fetch_result(nodes),
                 leases: into_fetch_result(leases.map(ScopedJoinHandle::join)),
@@ -224,6 +235,7 @@ fn probe_servers(
     for (_, url) in &servers[1..] {
         clients.push(Client::new(&config.with_server(url)).context("reading the kubeconfig")?);
     }
+
     Ok(thread::scope(|scope| {
         let handles: Vec<_> = clients
             .into_iter()
@@ -278,10 +290,12 @@ fn choose_client(config: &Config, default_client: &Client, probes: &[Probe]) -> 
         }
         None => {}
     }
+
     let mut reasons: Vec<_> = probes
         .iter()
         .filter_map(|probe| Some((probe.server.url.as_str(), probe.failure.as_ref()?)))
         .collect();
+
     // Report a permanent error in preference to a transient one.
     reasons.sort_by_key(|(_, error)| error.kind() != FaultKind::Invalid);
     let Some((url, worst_error)) = reasons.first() else {
@@ -294,6 +308,7 @@ fn choose_client(config: &Config, default_client: &Client, probes: &[Probe]) -> 
             Error::unavailable(context, format!("{}; no control plane answers", error_message(worst_error)))
         }
     };
+
     Err(match config.cert_expires_at().filter(|expires_at| *expires_at < SystemTime::now()) {
         Some(expires_at) => {
             error.hint(format!("the kubeconfig's certificate expired at {}", cli::rfc3339(expires_at)))

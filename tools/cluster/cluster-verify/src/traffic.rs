@@ -65,6 +65,7 @@ impl Check<'_> {
         if !nodes.iter().any(Node::is_ready) {
             return Ok(vec![not_checked(CLUSTER_TARGET, "no node is ready")]);
         }
+
         let workload =
             match Workload::create(self.client, &nodes, &self.platform.busybox_image(), self.request_timeout)
             {
@@ -110,6 +111,7 @@ impl Check<'_> {
             let mut running = Vec::new();
             let mut findings = Vec::new();
             let mut timeout = Duration::ZERO;
+
             for node in self.nodes()? {
                 let name = &node.metadata.name;
                 match by_node.remove(name) {
@@ -132,6 +134,7 @@ impl Check<'_> {
                     }
                 }
             }
+
             if started_at.elapsed() >= timeout {
                 return Ok((running, findings));
             }
@@ -151,6 +154,7 @@ impl Check<'_> {
             self.retry().run(|| workload.send_targets(pod, &lines)).context("giving a pod its targets")?;
             senders.push((pod, targets, Err("no result in time".to_owned())));
         }
+
         let started_at = Instant::now();
         let is_due = |result: &Result<Round, String>| {
             started_at.elapsed() < RESULT_TIMEOUT
@@ -163,6 +167,7 @@ impl Check<'_> {
                     workload.last_log_line(pod).map_err(|error| format!("reading the pod's log: {error}"));
             }
         }
+
         let mut findings = Vec::new();
         for kind in &KINDS {
             findings.extend(senders.iter().filter_map(|(pod, targets, result)| match result {
@@ -176,6 +181,7 @@ impl Check<'_> {
                 }
             }));
         }
+
         Ok(findings)
     }
 }

@@ -33,6 +33,7 @@ pub(crate) fn check(args: &UrlsArgs) -> cli::Result<Vec<Finding>> {
         _ => Trust::System,
     };
     let deadline = Instant::now() + *args.timeout;
+
     Ok(thread::scope(|scope| {
         let requests: Vec<_> =
             args.urls.iter().map(|url| scope.spawn(move || check_url(url, trust, deadline))).collect();
@@ -51,6 +52,7 @@ fn check_url(url: &str, trust: &Trust, deadline: Instant) -> Finding {
     let days_left = reply
         .not_after
         .map(|time| time.duration_since(SystemTime::now()).unwrap_or_default().as_secs() / 86400);
+
     match (reply.error, reply.status.unwrap_or_default(), days_left) {
         (Some(error), ..) => failure("url", url, format!("it does not respond: {error}")),
         (None, status @ (..200 | 400 | 402..), _) => {

@@ -100,14 +100,17 @@ fn judge(lists: impl Lists, max_backup_age: Option<Duration>, clock: Clock) -> V
     let nodes = api.list("/api/v1/nodes");
     let claim_use =
         nodes.as_ref().and_then(|nodes| judge_workloads(&mut api, nodes, clock, &mut findings, &mut counts));
+
     let troubled: BTreeSet<_> =
         findings.iter().filter_map(|finding| Some(finding.target.split_once('/')?.0.to_owned())).collect();
+
     // A budget that lacks pods only repeats the finding of their workload.
     let check_budget = |budget: &Object<_>| {
         let severity =
             if troubled.contains(&budget.metadata.namespace) { Severity::Info } else { Severity::Medium };
         objects::check_budget(budget).map(|finding| Finding { severity, ..finding })
     };
+
     let claims = api.list("/api/v1/persistentvolumeclaims").unwrap_or_default();
     if let (Some(nodes), Some(claim_use)) = (&nodes, &claim_use) {
         let exposed = backups::claims_to_back_up(&claims, &claim_use.opted_out());
@@ -135,6 +138,7 @@ fn judge(lists: impl Lists, max_backup_age: Option<Duration>, clock: Clock) -> V
         ]
         .concat(),
     );
+
     let summary =
         rule("workloads", Severity::Info, "the workloads were read").finding(CLUSTER_TARGET, Status::Pass);
     findings.push(summary.with_current(format!(
@@ -183,6 +187,7 @@ fn judge_workloads(
             }
         })?;
     }
+
     let jobs = api.list("/apis/batch/v1/jobs")?;
     let cron_jobs = api.list("/apis/batch/v1/cronjobs")?;
     let of_jobs = jobs::check(&jobs, &cron_jobs, &mut owners, clock);
@@ -204,6 +209,7 @@ fn check_leader(lease: &Lease, now: SystemTime) -> Option<Finding> {
         &lease.metadata.name,
         format!("it is active on no control plane, so {effect}"),
     );
+
     if !lease.is_expired(now) {
         return None;
     }

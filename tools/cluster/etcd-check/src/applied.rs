@@ -27,6 +27,7 @@ fn read<T: DeserializeOwned>(backup: Option<&Path>, path: &str, max_version: u32
     } else if source.try_exists().context(&context)? {
         json = Some(files::read(source, MAX_BYTES).context(&context)?);
     }
+
     let Some(json) = json else { return Ok(None) };
 
     let max_version = max_version.into();
@@ -73,6 +74,7 @@ fn read_files(backup: Option<&Path>) -> cli::Result<BTreeMap<String, Vec<u8>>> {
         files.insert("platform.yaml".to_owned(), record.document.into_bytes());
         files.extend(record.lock.map(|lock| ("platform.lock".to_owned(), lock.into_bytes())));
     }
+
     Ok(files)
 }
 

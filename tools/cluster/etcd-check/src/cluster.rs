@@ -28,6 +28,7 @@ impl BackupOrigin {
             };
             return Some(Self { members, identity });
         }
+
         match bolt::read_origin(file, file.metadata().ok()?.len()) {
             Ok(Origin::Snapshot(members)) => Some(Self { members: Some(members), identity: None }),
             Err(_) if bolt::has_magic(file) => Some(Self::default()),

@@ -67,6 +67,7 @@ impl ConnectArgs {
             Some(hosts) if self.endpoints.is_empty() => hosts.iter().filter_map(client_url).collect(),
             _ => self.endpoints.iter().map(|endpoint| self.endpoint_url(endpoint)).collect(),
         };
+
         let cert_and_key = self.cert.as_deref().zip(self.key.as_deref());
         let tls = Tls::from_files(self.ca.as_deref(), cert_and_key).context("reading certificates")?;
         let trust = self.ca.as_deref().map(http_client::Trust::ca_file).transpose();

@@ -62,6 +62,7 @@ impl BackupArgs {
             host: cli::host_name(None)?,
             ..metadata
         };
+
         let mut files = kubeadm::backup::read_files(&node, &metadata).context(READING_NODE)?;
         for path in RECORDS {
             if let Some(content) = node.read_bytes(path).context(READING_NODE)? {

@@ -318,11 +318,14 @@ fn ensure_any_response(survey: &Survey) -> cli::Result<()> {
     if survey.responses().next().is_some() {
         return Ok(());
     }
+
     let failures: Vec<_> = survey.nodes.iter().filter_map(|node| node.failure.as_ref()).collect();
     let mut reasons: Vec<_> = failures.iter().map(|(_, text)| text.as_str()).collect();
     reasons.dedup();
+
     let reason = format!("none answers: {}", reasons.join("; "));
     let context = "asking for the members";
+
     // A TLS or permission error is permanent, so a retry cannot help even if other members are only down.
     if failures.iter().any(|(code, _)| ["tls", "invalid", "denied"].contains(code)) {
         return Err(Error::invalid(context, reason));

@@ -61,6 +61,7 @@ pub(crate) fn apply(directory: &Path, retention: Retention, out: &mut cli::Out) 
             out.emit(&delete_record(file, directory))?;
         }
     }
+
     report_outcome(&plan, true, out)
 }
 
@@ -82,22 +83,26 @@ fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::R
     let mut kept_revision = None;
     let mut foreign_count = 0;
     let mut expired_backups = Vec::new();
+
     for file in candidates {
         if cluster.is_same_cluster(&file.origin) == Some(false) {
             foreign_count += 1;
             continue;
         }
+
         let backup = verify::verify_file(&file.path)?;
         let revision = if backup.ok { backup.revision } else { None };
         let age = now.duration_since(file.modified_at).unwrap_or_default();
         let is_newest_archive = backup.ok && backup.files.is_some() && !has_archive;
         has_archive |= is_newest_archive;
+
         let name = file.path.file_name().unwrap_or_default().to_string_lossy();
         if backup.ok && name.starts_with(WAY_BACK_PREFIX) && !std::mem::replace(&mut has_way_back, true) {
             kept_revision = kept_revision.max(revision);
             cluster.complete_from(file.origin);
             continue;
         }
+
         let is_old = retention.max_age.is_none_or(|max_age| age > max_age);
         if valid_count >= retention.valid_count && is_old && !is_newest_archive {
             expired_backups.push((BackupFile { sha256: backup.sha256, ..file }, revision));
@@ -109,12 +114,14 @@ fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::R
             cli::warn(format!("{}: damaged, not counted as a backup", file.path.display()));
         }
     }
+
     if foreign_count > 0 {
         let warning =
             format!("backups of another cluster are left alone: {foreign_count} in {}", directory.display());
         cli::warn_with_hint(warning, "give each cluster its own directory");
         expired_backups.retain(|(file, _)| cluster.is_same_cluster(&file.origin) == Some(true));
     }
+
     // Copying files or a clock change can reorder modification times, so always keep the latest revision.
     let latest_revision = expired_backups
         .iter()
@@ -127,6 +134,7 @@ fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::R
             expired_backups.remove(index).0.path.display()
         ));
     }
+
     Ok(PrunePlan {
         to_delete: expired_backups.into_iter().rev().map(|(file, _)| file).collect(),
         has_valid_backup: valid_count > 0 || has_way_back,
@@ -148,6 +156,7 @@ fn list_backups(directory: &Path) -> cli::Result<Vec<BackupFile>> {
         let modified_at = entry.metadata().and_then(|file| file.modified()).context(context())?;
         backups.push(BackupFile { path: entry.path(), modified_at, origin, sha256: None });
     }
+
     backups.sort_by(|a, b| (b.modified_at, &b.path).cmp(&(a.modified_at, &a.path)));
     Ok(backups)
 }

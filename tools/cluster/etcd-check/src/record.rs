@@ -19,14 +19,17 @@ pub(crate) fn member_record(node: &NodeState) -> EtcdMember {
         learner: member.map(|member| member.is_learner),
         ..EtcdMember::default()
     };
+
     if let Some((code, text)) = &node.failure {
         record.healthy = Some(false);
         record.error = Some((*code).to_owned());
         record.error_text = Some(text.clone());
     }
+
     let Some(response) = &node.response else { return record };
     let status = &response.status;
     record.id = Some(format_id(status.member_id));
+
     // A learner takes no part in consensus, so it is healthy if it knows a leader.
     record.healthy =
         Some(if status.is_learner { status.leader.is_some() } else { response.consensus.is_ok() });
@@ -36,6 +39,7 @@ pub(crate) fn member_record(node: &NodeState) -> EtcdMember {
     record.cluster = Some(format_id(status.cluster_id));
     record.version = Some(status.version.clone());
     record.raft_term = Some(status.raft_term);
+
     record.raft_index = Some(status.raft_index);
     record.raft_applied_index = status.raft_applied_index;
     record.revision = Some(status.revision);
@@ -43,6 +47,7 @@ pub(crate) fn member_record(node: &NodeState) -> EtcdMember {
     record.db_in_use_bytes = status.db_in_use_bytes;
     record.quota_bytes = status.quota_bytes.or(response.metrics.and_then(|metrics| metrics.quota_bytes));
     record.leader_changes = response.metrics.and_then(|metrics| metrics.leader_changes);
+
     let own_alarms = response.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
     record.alarms = own_alarms.map(|alarm| alarm_name(alarm.kind)).collect();
     match &response.consensus {
@@ -53,5 +58,6 @@ pub(crate) fn member_record(node: &NodeState) -> EtcdMember {
             record.error_text = Some(reason.clone());
         }
     }
+
     record
 }

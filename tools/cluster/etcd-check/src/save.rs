@@ -36,6 +36,7 @@ pub(crate) fn check_backup_allowed(survey: &Survey, force: bool, out: &mut cli::
         cli::warn("the cluster is unhealthy: the backup may be out of date or corrupt");
         return Ok(true);
     }
+
     StepReporter::new(out).failed("save", "guard")?;
     Ok(false)
 }
@@ -58,6 +59,7 @@ pub(crate) fn save(
     let clients = connector.clients(&[url.to_owned()])?;
     let client = clients.first().ok_or_else(|| Error::invalid(context(), "no endpoint"))?;
     let mut snapshot = client.snapshot(deadline).context(context())?;
+
     // Catch signals only from here on. Until the member responds, there is no file to clean up.
     let stop_signal = StopSignal::on_signals().unavailable("catching signals")?;
 
@@ -65,6 +67,7 @@ pub(crate) fn save(
     if target.is_dir() || target.file_name().is_none() {
         return Err(Error::invalid(writing(), "is a directory"));
     }
+
     let staged_file =
         files::AtomicFile::create_in_series(target, &files::Attributes::mode(0o600)).context(writing())?;
     let start_archive =
@@ -72,6 +75,7 @@ pub(crate) fn save(
     let archive = control_plane.map(start_archive).transpose().context(writing())?;
     let mut hasher = SnapshotHasher::default();
     let mut space_checked = None;
+
     while let Some(chunk) = next_chunk(&mut snapshot, deadline, &stop_signal)
         .map_err(|reason| Error::unavailable(context(), reason))?
     {
@@ -86,6 +90,7 @@ pub(crate) fn save(
         hasher.update(&chunk.bytes);
         staged_file.file().write_all(&chunk.bytes).context(writing())?;
     }
+
     let digest = hasher.finish();
     let backup = if let Some((archive, node)) = archive.zip(control_plane) {
         node.ensure_unchanged(target)?;
@@ -94,6 +99,7 @@ pub(crate) fn save(
     } else {
         verify::check_database(target, staged_file.file(), &digest, start)
     };
+
     if let Some(reason) = &backup.error_text {
         return Err(Error::unavailable(context(), format!("the snapshot is incomplete: {reason}")));
     }
@@ -104,6 +110,7 @@ pub(crate) fn save(
         StepReporter::new(out).failed("save", "guard")?;
         return Ok(Answer::No);
     }
+
     staged_file.commit().context(writing())?;
     let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     out.emit(&cluster_records::EtcdBackup { endpoint: Some(url.to_owned()), elapsed_ms, ..backup })?;
@@ -146,6 +153,7 @@ fn ensure_free_space(staged: &files::AtomicFile, target: &Path, bytes: u64) -> c
         );
         return Err(Error::unavailable(context(), reason));
     }
+
     Ok(())
 }
 

@@ -64,6 +64,7 @@ impl Survey {
             let discovered_urls = untried_urls(members, &probes);
             probes.extend(probe_endpoints(connector.clients(&discovered_urls)?, start + timeout * 2 / 3));
         }
+
         // The members queried last may have a newer member list.
         let members = newest_member_list(&probes);
         let metrics = connector.fetch_extra_metrics();
@@ -73,6 +74,7 @@ impl Survey {
             let handles: Vec<_> = probes.into_iter().map(spawn).collect();
             handles.into_iter().filter_map(|handle| handle.join().ok()).collect()
         });
+
         let mut survey = Self { nodes: match_to_members(nodes, members.as_ref()), members };
         survey.add_metrics(&metrics);
         for node in &mut survey.nodes {
@@ -84,6 +86,7 @@ impl Survey {
                 .find_map(|address| find_host(hosts(), address))
                 .map(|host| host.name.clone());
         }
+
         Ok(survey)
     }
 
@@ -178,10 +181,12 @@ fn match_to_members(mut unmatched: Vec<NodeState>, members: Option<&Members>) ->
         let position =
             unmatched.iter().position(has_member_id).or_else(|| unmatched.iter().position(has_member_url));
         let node = position.map_or_default(|index| unmatched.remove(index));
+
         // Two endpoints may lead to one member.
         unmatched.retain(|other| !has_member_id(other) && !has_member_url(other));
         nodes.push(NodeState { member: Some(member.clone()), ..node });
     }
+
     nodes.extend(unmatched);
     nodes
 }

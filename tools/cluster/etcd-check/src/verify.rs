@@ -26,11 +26,13 @@ pub(crate) fn verify_open_file(path: &Path, file: &File) -> cli::Result<EtcdBack
     if !metadata.is_file() {
         return Err(Error::invalid(context(), "is not a file"));
     }
+
     let digest = SnapshotFile::new(file, 0..metadata.len()).hash().context(context())?;
     if archive::backup::is_archive(file) {
         let backup = check_archive(path, file, started_at).context(context())?;
         return Ok(EtcdBackup { size_bytes: Some(digest.bytes), sha256: Some(digest.sha256), ..backup });
     }
+
     let mut backup = check_database(path, file, &digest, started_at);
     let mut magic = [0; 4];
     if !digest.is_valid
@@ -42,12 +44,14 @@ pub(crate) fn verify_open_file(path: &Path, file: &File) -> cli::Result<EtcdBack
             "compressed with {compression}, not checked; unpack it first: {compression} -dk FILE"
         ));
     }
+
     Ok(backup)
 }
 
 /// Checks an archive's files and its snapshot. Damage is a result, not an error.
 fn check_archive(path: &Path, file: &File, started_at: Instant) -> archive::backup::Result<EtcdBackup> {
     use archive::backup::Error::{Checksum, Malformed};
+
     let damaged = |damage: archive::backup::Error| EtcdBackup {
         path: path.display().to_string(),
         error: Some("archive".to_owned()),
@@ -63,6 +67,7 @@ fn check_archive(path: &Path, file: &File, started_at: Instant) -> archive::back
     if digest.sha256 != archive.snapshot_sha256 {
         return Ok(damaged(Checksum("etcd.db".into())));
     }
+
     Ok(EtcdBackup {
         cluster: archive.metadata.cluster.name,
         created_at: Some(archive.metadata.created_at),
@@ -89,6 +94,7 @@ pub(crate) fn check_database(
         Err(damage) => Some(("structure", damage.to_string())),
         Ok(_) => None,
     };
+
     let from_database = |getter: fn(&DatabaseSummary) -> Option<u64>| database.as_ref().ok().and_then(getter);
     EtcdBackup {
         path: path.display().to_string(),
@@ -167,6 +173,7 @@ pub(crate) mod tests {
         assert_eq!(error_code(&SNAPSHOT[..8192]).as_deref(), Some("no-trailer"));
         assert_eq!(error_code(&SNAPSHOT[..30_001]).as_deref(), Some("hash"));
         assert_eq!(error_code(b"").as_deref(), Some("no-trailer"));
+
         // A correct hash over content that is not a database.
         let mut hasher = SnapshotHasher::default();
         hasher.update(&[0; 32]);

@@ -84,11 +84,13 @@ fn check_hosts(
             return None;
         }
     };
+
     let managed_block = blocks.iter().find(|block| block.name == *cluster_name);
     let mut desired_hosts = current_hosts.clone();
     if current_hosts.as_bytes().is_empty() {
         desired_hosts = Hosts::new(LOCALHOST_LINES);
     }
+
     // Cannot fail: the markers were validated above.
     let _ = desired_hosts.set_block(cluster_name, &block_lines(platform));
     let is_outside = |entry: &Entry| {
@@ -96,6 +98,7 @@ fn check_hosts(
             !(managed_block.first_line..=managed_block.last_line).contains(&entry.line)
         })
     };
+
     // An administrator may already have listed the names outside the block.
     let unmanaged_entries: Vec<_> = current_hosts.entries().filter(is_outside).collect();
     let is_listed = |line: HostsLine| {
@@ -114,9 +117,11 @@ fn check_hosts(
         report.fail_fixable("hosts-block", reason).file(HOSTS_FILE).line =
             managed_block.map(|block| block.first_line);
     }
+
     for block in blocks.iter().filter(|block| block.name != *cluster_name) {
         check_renamed_cluster(block, &unmanaged_entries, platform, report);
     }
+
     check_unmanaged_lines(unmanaged_entries.into_iter(), platform, host, is_local, report);
     check_localhost(&desired_hosts, report);
     if desired_hosts == *current_hosts { None } else { Some(desired_hosts) }
@@ -162,6 +167,7 @@ fn check_unmanaged_lines(
             platform_addresses.entry(name).or_default().push(line.address);
         }
     }
+
     let own_names: Vec<String> = platform.hosts_lines(host).flat_map(|line| line.names).collect();
     let mut first_lines: HashMap<(String, Family), u32> = HashMap::new();
     for entry in entries {
@@ -192,6 +198,7 @@ fn check_unmanaged_lines(
                     continue;
                 }
             };
+
             names_by_problem.entry(problem).or_default().push(name);
             if *name != lowercase_name {
                 let finding = report.warn("hosts-case", "Kubernetes only accepts lower-case names");
@@ -203,6 +210,7 @@ fn check_unmanaged_lines(
                     .reference("RFC 1123");
             }
         }
+
         for (problem, names) in names_by_problem {
             let addresses = platform_addresses[&names[0].to_lowercase()].iter().map(ToString::to_string);
             let names = names.join(" ");
@@ -289,6 +297,7 @@ mod tests {
             |address| address == IpAddr::from([192, 0, 2, 9]),
             &mut report,
         );
+
         let findings = report.findings.into_iter().map(|item| item.finding);
         findings
             .filter(|finding| finding.status != Status::Pass && finding.check != "hosts-block")
@@ -331,6 +340,7 @@ mod tests {
                 |address| address == IpAddr::from([192, 0, 2, 9]),
                 &mut report,
             );
+
             report
                 .findings
                 .into_iter()
@@ -339,6 +349,7 @@ mod tests {
                 .finding
                 .status
         };
+
         let all_nodes = "10.77.0.21 cp1\n10.77.0.22 cp2\n10.77.0.23 cp3\n10.77.0.31 w1\n10.77.0.32 w2\n";
         assert_eq!(block_status(all_nodes), Status::Warn, "the balancers need no name here");
         assert_eq!(block_status(&all_nodes.replace("10.77.0.32 w2", "")), Status::Fail);

@@ -39,6 +39,7 @@ pub(crate) fn check(
         finding.current(format!("manage_etc_hosts: {value}")).want("manage_etc_hosts: false");
         report.desired_entries.push(DesiredEntry::file(DROP_IN_PATH, DROP_IN_CONTENT, 0o644));
     }
+
     let instance_data = INSTANCE_DATA.map(|name| format!("/var/lib/cloud/instance/{name}"));
     let overrides = later.into_iter().chain(["/run/cloud-init/cloud.cfg".to_owned()]).chain(instance_data);
     if let Some(setting) = rewriting_setting(machine, overrides)? {
@@ -63,6 +64,7 @@ fn check_template(
     let with_block = |mut template: Hosts| {
         template.set_block(&platform.cluster.name, &block_lines(platform)).ok().map(|()| template)
     };
+
     match current.clone().and_then(with_block) {
         None => {
             let reason = "set in the instance's user data: cloud-init rewrites the file at every boot";
@@ -79,6 +81,7 @@ fn check_template(
             report.desired_entries.push(machine.with_content(&path, desired.as_bytes()));
         }
     }
+
     Ok(())
 }
 

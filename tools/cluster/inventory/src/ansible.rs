@@ -23,6 +23,7 @@ pub(crate) fn build_inventory(platform: &Platform) -> Value {
             ));
         }
     }
+
     let cluster_groups: Vec<_> = ["control_plane", "etcd", "workers"]
         .into_iter()
         .filter(|group| groups.contains_key(*group))
@@ -30,6 +31,7 @@ pub(crate) fn build_inventory(platform: &Platform) -> Value {
     let mut top_level_groups: Vec<&str> =
         groups.keys().map(String::as_str).filter(|group| !cluster_groups.contains(group)).collect();
     top_level_groups.push("k8s_cluster");
+
     let mut inventory = json!({
         "_meta": {"hostvars": variables},
         "all": {"children": top_level_groups, "vars": cluster_variables(platform)},
@@ -66,6 +68,7 @@ fn groups(hosts: &[HostEntry]) -> BTreeMap<String, Group<'_>> {
             };
             (group.to_owned(), format!("the role {role}"))
         });
+
         let labels = host.labels.iter().map(|(key, value)| {
             let name = format!("{}_{}", sanitize_group_name(key), sanitize_group_name(value));
             let prefix = if RESERVED_NAMES.contains(&name.as_str()) { "label_" } else { "" };
@@ -80,6 +83,7 @@ fn groups(hosts: &[HostEntry]) -> BTreeMap<String, Group<'_>> {
             }
         }
     }
+
     groups
 }
 
@@ -109,6 +113,7 @@ fn host_variables(host: &HostEntry) -> Value {
         "node_labels": host.labels,
         "kubernetes_version": host.kubernetes,
     });
+
     let optional_variables = [
         ("ansible_user", json!(host.ssh.user)),
         ("ansible_ssh_private_key_file", json!(host.ssh.key)),
@@ -120,10 +125,12 @@ fn host_variables(host: &HostEntry) -> Value {
         ("bmc_kind", json!(host.bmc.as_ref().map(|bmc| &bmc.kind))),
         ("os", json!(host.os)),
     ];
+
     // Ansible distinguishes undefined from null, so unset values are left out.
     for (name, value) in optional_variables.into_iter().filter(|(_, value)| !value.is_null()) {
         variables[name] = value;
     }
+
     mark_templates_unsafe(&mut variables);
     variables
 }
@@ -133,6 +140,7 @@ fn cluster_variables(platform: &Platform) -> Value {
     let both_families = |v4: Option<values::cidr::Cidr>, v6: Option<values::cidr::Cidr>| -> Vec<_> {
         v4.into_iter().chain(v6).collect()
     };
+
     json!({
         "cluster_name": platform.cluster.name,
         "api_vips": network.vips,

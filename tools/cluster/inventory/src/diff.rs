@@ -14,9 +14,11 @@ pub(crate) fn differences(before: &Platform, after: &Platform) -> cli::Result<Ve
     let mut new_fields = BTreeMap::new();
     flatten(&to_normalised_json(before)?, String::new(), &mut old_fields);
     flatten(&to_normalised_json(after)?, String::new(), &mut new_fields);
+
     let mut paths: Vec<_> = old_fields.keys().chain(new_fields.keys()).cloned().collect();
     paths.sort();
     paths.dedup();
+
     let differences = paths.into_iter().filter_map(|path| {
         let before = old_fields.remove(&path);
         let after = new_fields.remove(&path);

@@ -16,6 +16,7 @@ pub(crate) fn render_prometheus_targets(hosts: &[HostEntry], port: u16) -> Strin
             let mut labels = Map::new();
             labels.insert("cluster".into(), json!(host.cluster));
             labels.insert("host".into(), json!(host.name));
+
             // Commas at both ends let a relabel rule match `.*,etcd,.*` at any position in the list.
             labels.insert("roles".into(), json!(format!(",{},", host.roles.join(","))));
             for (key, value) in &host.labels {
@@ -28,6 +29,7 @@ pub(crate) fn render_prometheus_targets(hosts: &[HostEntry], port: u16) -> Strin
                 }
                 labels.insert(name, json!(value));
             }
+
             Some(json!({"targets": [target], "labels": labels}))
         })
         .collect();

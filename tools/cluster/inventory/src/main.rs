@@ -289,10 +289,12 @@ fn run_inventory_script(options: &ScriptArgs, file: Option<&Input>, out: &mut cl
         let hint = "try `inventory validate platform.yaml`, or --help";
         return Err(Error::invalid("reading arguments", "a verb, --list or --host is missing").hint(hint));
     }
+
     let platform: Platform = match file {
         Some(file) => file.parse_document(platform::parse)?,
         None => source::find_document()?.parse_document(platform::parse)?,
     };
+
     match &options.host {
         None => print_value(&ansible::build_inventory(&platform), out),
         Some(name) => match ansible::find_host_variables(&platform, name) {

@@ -38,5 +38,6 @@ pub(crate) fn render_ssh_config(hosts: &[HostEntry]) -> String {
             let _ = writeln!(config_text, "    IdentityFile {key}\n    IdentitiesOnly yes");
         }
     }
+
     config_text
 }

@@ -181,6 +181,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 }
                 _ => {}
             }
+
             out.emit_findings(checker.findings)
         }
         Command::Plan(options) => {
@@ -190,10 +191,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if stage == Stage::ControlPlane {
                 return report_findings(&ctx.check_drift(CLUSTER_SCOPE)?, out);
             }
+
             let checker = preflight(&ctx, stage)?;
             if checker.has_conflicting_state() {
                 return report_findings(&checker, out);
             }
+
             checker.failures_and_warnings().for_each(cli::warn_finding);
             cli::verbose(format!(
                 "would run: {}",
@@ -217,6 +220,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 }
                 return report_findings(&ctx.check_drift(CLUSTER_SCOPE)?, out);
             }
+
             let checker = preflight(&ctx, stage)?;
             if checker.has_failures() && !force {
                 for finding in checker.failures() {
@@ -225,6 +229,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 StepReporter::new(out).failed("check", "guard")?;
                 return Ok(Answer::No);
             }
+
             checker.failures_and_warnings().for_each(cli::warn_finding);
             let _lock = lock()?;
             if ctx.stage()? != stage {
@@ -256,16 +261,19 @@ fn preflight(ctx: &InitContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
         Stage::Worker => (Status::Fail, "this machine is already a worker of a cluster"),
         Stage::Inconsistent => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
     };
+
     let finding = checker.add_finding("stage", status, reason);
     finding.file = Some("/etc/kubernetes".into());
     if status == Status::Fail {
         finding.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
+
     let is_reset = ctx.node_root.is_reset().context("looking at /etc/kubernetes")?;
     if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) && !is_reset {
         // kubeadm would continue with the certificates and etcd data of the earlier document.
         checker.findings.extend(ctx.check_drift(InspectionScope::Tree)?.critical_failures().cloned());
     }
+
     if !ctx.is_live {
         checker.add_finding(
             "machine",
@@ -274,6 +282,7 @@ fn preflight(ctx: &InitContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
         );
         return Ok(checker);
     }
+
     checker.check_address();
     checker.check_versions(&ctx.kubeadm_program);
     checker.check_runtime(&ctx.init_options.cri_socket);
@@ -317,30 +326,37 @@ fn apply(
         certificate_key: Some(CertificateKey::generate().context("creating a certificate key")?),
         certificate_key_expires: None,
     };
+
     let kubeadm_config = ctx.render_config(Some(&credentials))?;
     let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(None)?));
     let mut invocation = ctx.kubeadm_invocation(stage, kubeadm_config, timeout);
     invocation.secrets = credentials.secrets();
+
     let desired_settings = ctx.desired_settings()?;
     let new_keyring = new_keyring(ctx)?;
     ctx.node_root.start_run(Operation::Init).context("beginning")?;
+
     let mut files = kubeadm::api_server_files(&ctx.platform.cluster).context("reading the platform")?;
     files.extend(new_keyring.map(|keyring| (ENCRYPTION_CONFIG.into(), keyring.to_yaml())));
     for (path, content) in files {
         ctx.node_root.write_text(&path, &content).context("writing the API server's files")?;
     }
+
     let mut steps = StepReporter::new(out);
     if let Err(failure) = invocation.run() {
         ctx.node_root.fail_run(Operation::Init, stage, &failure).context("ending")?;
         steps.failed("kubeadm-init", failure.code())?;
         return handle_failure(failure, &invocation);
     }
+
     steps.done("kubeadm-init")?;
     // kubeadm has uploaded the certificates by now, so this is the latest possible expiry.
     credentials.certificate_key_expires = Some(SystemTime::now() + UPLOADED_CERTS_TTL);
+
     let ca_path = ctx.node_root.path("/etc/kubernetes/pki/ca.crt");
     let ca_pem = files::read(&ca_path, 1 << 20).context("reading the cluster's CA")?;
     credentials.ca_cert_hash = kubeadm::ca_pin(&ca_pem).context("reading the cluster's CA")?;
+
     let path =
         credentials_path.unwrap_or_else(|| ctx.node_root.path("/var/lib/bareplane/kubeadm/credentials.json"));
     credentials.store(&path).context("keeping the credentials")?;

@@ -62,9 +62,11 @@ impl InitArgs {
         if !target.is_live() {
             extra_args.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
+
         let token_ttl_hours =
             kubeadm::whole_hours(*self.token_ttl).context("reading arguments: --token-ttl")?;
         let init_options = InitOptions { token_ttl_hours, ..self.config.resolve()? };
+
         Ok(InitContext {
             host_index,
             node_root: NodeRoot::new(root),
@@ -136,6 +138,7 @@ impl InitContext {
                 &self.extra_args,
             ));
         }
+
         args.extend(self.extra_args.iter().cloned());
         Invocation { program: self.kubeadm_program.clone(), args, config, secrets: Vec::new(), timeout }
     }

@@ -56,6 +56,7 @@ fn preflight_with_wait(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeCheck
         }
         check_cluster(credentials, &mut checker);
     }
+
     Ok(checker)
 }
 
@@ -77,6 +78,7 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
         (Stage::Worker, true) => (Status::Fail, "this machine is already a worker of a cluster"),
         (Stage::Inconsistent, _) => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
     };
+
     let finding = checker.add_finding("stage", status, reason);
     finding.file = Some("/etc/kubernetes".into());
     if status == Status::Fail {
@@ -88,6 +90,7 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
         // The unfinished join may have been one to another cluster.
         checker.findings.extend(ctx.check_drift()?.critical_failures().cloned());
     }
+
     let needs_credentials = !ctx.has_joined(stage);
     if let Some(credentials) = ctx.credentials()
         && needs_credentials
@@ -98,6 +101,7 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
         let finding = checker.add_finding("token", Status::Unknown, reason);
         finding.fix = Some("`kubeadm-join renew` on a control plane, then --credentials".into());
     }
+
     if needs_credentials && ctx.lacks_encryption_keys()? {
         let reason = "cluster.encryption is set, but this machine does not have the cluster's keys";
         checker
@@ -105,6 +109,7 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
             .file(ENCRYPTION_CONFIG)
             .fix("copy this file from a running control plane, or give it to `kubeadm-join apply --encryption-config FILE`");
     }
+
     if !ctx.is_live {
         checker.add_finding(
             "machine",
@@ -113,6 +118,7 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
         );
         return Ok(checker);
     }
+
     checker.check_address();
     checker.check_versions(&ctx.kubeadm_program);
     checker.check_runtime(&ctx.cri_socket);
@@ -151,6 +157,7 @@ fn check_credential_expiry(credentials: &Credentials, is_control_plane: bool, ch
 fn check_cluster(credentials: &Credentials, checker: &mut NodeChecker) {
     checker.check_endpoint(&credentials.endpoint, REQUEST_TIMEOUT);
     let Some(token) = &credentials.token else { return };
+
     // Do not wait long if another check has already failed.
     let deadline =
         Instant::now() + if checker.has_failures() { REQUEST_TIMEOUT } else { CLUSTER_READY_TIMEOUT };
@@ -163,6 +170,7 @@ fn check_cluster(credentials: &Credentials, checker: &mut NodeChecker) {
         }
         thread::sleep(RETRY_INTERVAL);
     };
+
     let finding = match verdict {
         Ok(Ok(_)) => checker.add_finding(
             "cluster-info",
@@ -199,6 +207,7 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
         }
         return report_findings(&ctx.check_drift()?, out);
     }
+
     let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(true)?));
     // Registration is a worker's last step, so a registered worker needs no further kubeadm run.
     let is_done = !ctx.is_control_plane
@@ -214,11 +223,13 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
         }
         checker.failures_and_warnings().for_each(cli::warn_finding);
     }
+
     let invocation = ctx.kubeadm_invocation(stage, ctx.render_config(false)?, timeout);
     let _lock = lock()?;
     if ctx.stage()? != stage {
         return Err(cli::Error::unavailable("beginning", "another run has changed this node"));
     }
+
     ctx.node_root.start_run(Operation::Join).context("beginning")?;
     ctx.write_api_server_files()?;
     let mut steps = StepReporter::new(out);
@@ -236,6 +247,7 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
             failure => Err(failure).context(format!("running {}", invocation.command_line())),
         };
     }
+
     steps.done("kubeadm-join")?;
     desired_settings.store_baseline(&ctx.new_checker(), &ctx.node_root).context("recording the settings")?;
     ctx.node_root.finish_run(Operation::Join).context("ending")?;

@@ -169,6 +169,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                     .add_finding("unfinished-change", Status::Fail, reason)
                     .fix("`kubeadm-join apply` continues");
             }
+
             out.emit_findings(checker.findings)
         }
         Command::Plan(options) => {
@@ -178,10 +179,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if ctx.has_joined(stage) {
                 return apply::report_findings(&ctx.check_drift()?, out);
             }
+
             let checker = apply::preflight(&ctx, stage)?;
             if checker.has_conflicting_state() {
                 return apply::report_findings(&checker, out);
             }
+
             checker.failures_and_warnings().for_each(cli::warn_finding);
             cli::verbose(format!(
                 "would run: {}",

@@ -107,15 +107,18 @@ impl JoinArgs {
             None => host.has_role(Role::ControlPlane),
         };
         let host_name = host.name.clone();
+
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         let mut extra_args = self.words.clone();
         let mut skipped_phases = kubeadm::take_skipped_phases(&mut extra_args);
+
         // The flows give init and join the same arguments, but join installs no add-on.
         skipped_phases.retain(|phase| !phase.starts_with("addon"));
         extra_args.extend(skipped_phases.iter().map(|phase| format!("--skip-phases={phase}")));
         if !target.is_live() {
             extra_args.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
+
         Ok(JoinContext {
             host_index: platform.hosts.iter().position(|host| host.name == host_name).unwrap_or_default(),
             node_root: NodeRoot::new(root),
@@ -206,6 +209,7 @@ impl JoinContext {
             extra_configs: self.extra_configs.clone(),
             ..InitOptions::default()
         };
+
         DesiredSettings::for_join(
             &self.platform,
             self.host(),
@@ -263,6 +267,7 @@ impl JoinContext {
                 &self.extra_args,
             ));
         }
+
         args.extend(self.extra_args.iter().cloned());
         let secrets = self.credentials.as_ref().map_or_default(Credentials::secrets);
         Invocation { program: self.kubeadm_program.clone(), args, config, secrets, timeout }

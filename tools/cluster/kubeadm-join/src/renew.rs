@@ -59,6 +59,7 @@ impl RenewArgs {
             let reason = format!("{} is not a running control plane", host.name);
             return Err(Error::invalid("looking at /etc/kubernetes", reason).hint("run it on one that does"));
         }
+
         let ca_pem = files::read(&node_root.path("/etc/kubernetes/pki/ca.crt"), 1 << 20)
             .context("reading the cluster's CA")?;
         let certificate_key = if self.no_certificates {
@@ -75,11 +76,13 @@ impl RenewArgs {
             redact_secrets: false,
             ..InitOptions::default()
         };
+
         // An extra document of kubeadm-init may have named the endpoint.
         if kubeadm::control_plane_endpoint(&platform, &init_options).is_err() {
             let endpoint = node_root.endpoint().context("reading the cluster's endpoint")?;
             init_options.extra_configs.extend(endpoint.as_deref().map(ExtraConfig::with_endpoint));
         }
+
         let mut credentials = Credentials {
             endpoint: kubeadm::control_plane_endpoint(&platform, &init_options)
                 .context("reading the platform")?,
@@ -89,6 +92,7 @@ impl RenewArgs {
             certificate_key: init_options.certificate_key.clone(),
             certificate_key_expires: None,
         };
+
         let config = kubeadm::render_init_config(&platform, host, &init_options)
             .context(format!("rendering for {}", host.name))?;
         let mut steps = StepReporter::new(out);
@@ -97,6 +101,7 @@ impl RenewArgs {
             if !target.is_live() {
                 args.extend(["--rootfs".to_owned(), root.display().to_string()]);
             }
+
             let secrets = credentials.secrets();
             let invocation = Invocation {
                 program: self.kubeadm.clone(),
@@ -105,6 +110,7 @@ impl RenewArgs {
                 secrets,
                 timeout: KUBEADM_TIMEOUT,
             };
+
             match invocation.run() {
                 Ok(_) => steps.done(step),
                 Err(failure) => {
@@ -113,6 +119,7 @@ impl RenewArgs {
                 }
             }
         };
+
         run_step("token", &["token", "create", "--config", "/dev/stdin"])?;
         if init_options.certificate_key.is_some() {
             run_step(
@@ -120,6 +127,7 @@ impl RenewArgs {
                 &["init", "phase", "upload-certs", "--upload-certs", "--config", "/dev/stdin"],
             )?;
         }
+
         let now = SystemTime::now();
         credentials.token_expires = Some(now + Duration::from_hours(token_hours.into()));
         credentials.certificate_key_expires =

@@ -46,6 +46,7 @@ impl MintTokenArgs {
             certificate_key: None,
             certificate_key_expires: None,
         };
+
         let manifest = kubeadm::token_secret_manifest(&token, expires_at);
         files::replace(&self.secret, manifest.as_bytes(), &Attributes::mode(0o600))
             .context("writing the Secret")?;
@@ -131,6 +132,7 @@ impl VerifyArgs {
         let Some(token) = &credentials.token else {
             return Err(Error::invalid("reading the credentials", "they contain no token"));
         };
+
         let cluster_info_json = match &self.from {
             Some(input) => input.read_text(MAX_INPUT_BYTES)?,
             None => cluster_info::fetch(&credentials.endpoint, Instant::now() + *self.timeout)
@@ -146,6 +148,7 @@ impl VerifyArgs {
             ),
             Err(error) => (Status::Fail, Severity::High, error.to_string(), None),
         };
+
         out.emit(&Finding {
             tool: "kubeadm-join".into(),
             target: credentials.endpoint.clone(),
@@ -186,6 +189,7 @@ impl StatusArgs {
         let now = SystemTime::now();
         let credentials = Credentials::load(&self.credentials).context("reading the credentials")?;
         out.emit(&credentials.to_record(Some(&self.credentials), now))?;
+
         let key_expires = if self.worker { None } else { credentials.certificate_key_expires };
         let mut is_valid = true;
         for (label, expires) in
@@ -204,6 +208,7 @@ impl StatusArgs {
             }
             is_valid = false;
         }
+
         Ok(Answer::from(is_valid))
     }
 }

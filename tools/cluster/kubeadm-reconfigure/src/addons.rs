@@ -136,6 +136,7 @@ impl AddonChange {
         } else {
             None
         };
+
         if let Some(config) = config
             && let Some(config_map) = get::<ConfigMap>(client, PROXY_CONFIG_MAP)?
             && let current = config_map.data.get("config.conf").map(String::as_str)
@@ -147,6 +148,7 @@ impl AddonChange {
             patches.push(patch(Some(config)));
             undo.push(patch(current));
         }
+
         let has_new_config = !patches.is_empty();
         if let Some((before, after)) = moved_kubeconfig {
             let patch =
@@ -154,6 +156,7 @@ impl AddonChange {
             patches.push(patch(after));
             undo.push(patch(before));
         }
+
         let mut containers = template.spec.containers.clone();
         let rendered_image = rendered
             .iter()
@@ -166,9 +169,11 @@ impl AddonChange {
             container["image"] =
                 new_image(container["image"].as_str().unwrap_or_default(), rendered_image, takes_tag).into();
         }
+
         if patches.is_empty() && containers == template.spec.containers {
             return Ok(None);
         }
+
         let revision = files::sha256_hex(
             json!([workload.metadata.generation, patches, containers]).to_string().as_bytes(),
         )[..12]
@@ -178,6 +183,7 @@ impl AddonChange {
             (addon.path(), json!({"spec": {"template": template}}))
         };
         patches.push(patch(&json!(revision), &containers));
+
         undo.push(patch(
             &json!(template.metadata.annotations.get(REVISION_ANNOTATION)),
             &template.spec.containers,
@@ -191,6 +197,7 @@ impl AddonChange {
         if !self.was_running {
             return Ok(Rollout::Complete);
         }
+
         let context = format!("waiting for {}", self.addon.name());
         let stop = StopSignal::on_signals().context(&context)?;
         let label = if self.addon == Addon::KubeProxy { "kube-proxy" } else { "kube-dns" };
@@ -198,11 +205,13 @@ impl AddonChange {
         let mut progress_at = Instant::now();
         let mut most_ready = 0;
         let mut complete_at = None;
+
         loop {
             stop.sleep(POLL_INTERVAL);
             if stop.is_requested() {
                 return Err(Error::unavailable(context, "interrupted"));
             }
+
             let workload: Workload = get(client, &self.addon.path())?.unwrap_or_default();
             let pods: Vec<Pod> = client
                 .list("/api/v1/namespaces/kube-system/pods", &selector, Instant::now() + REQUEST_TIMEOUT)
@@ -211,6 +220,7 @@ impl AddonChange {
                 Ok(count) => count,
                 Err(reason) => return Ok(Rollout::Failed(reason)),
             };
+
             let wanted_count = workload.spec.replicas.unwrap_or(workload.status.desired_number_scheduled);
             if ready_count >= wanted_count {
                 if complete_at.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIME {
@@ -218,6 +228,7 @@ impl AddonChange {
                 }
                 continue;
             }
+
             complete_at = None;
             if ready_count > most_ready {
                 progress_at = Instant::now();
@@ -228,6 +239,7 @@ impl AddonChange {
                 )));
             }
         }
+
         Ok(Rollout::Complete)
     }
 }
@@ -261,12 +273,15 @@ fn count_ready(pods: &[Pod], revision: &str) -> Result<u64, String> {
                     if waiting.message.is_empty() { "its image is missing" } else { &waiting.message };
                 return Err(format!("{name}: {reason}"));
             }
+
             if status.restart_count >= MAX_RESTARTS {
                 return Err(format!("{name} keeps exiting"));
             }
         }
+
         ready_count += u64::from(!statuses.is_empty() && statuses.iter().all(|status| status.ready));
     }
+
     Ok(ready_count)
 }
 

@@ -48,6 +48,7 @@ pub(crate) fn apply_plan(
             return Ok(false);
         }
     }
+
     if node.is_live
         && [Component::Etcd, Component::ApiServer].iter().any(|it| plan.components.contains_key(it))
     {
@@ -56,6 +57,7 @@ pub(crate) fn apply_plan(
     if plan.has_new_endpoint {
         node.restart_agents();
     }
+
     let options = if plan.has_new_patches { Some(Source::Options) } else { None };
     let (path, baseline) = plan::updated_baseline(node, &node.root, &plan.desired, options.as_slice())?;
     if node.root.read_text(&path).context("reading the recorded settings")?.as_ref() != Some(&baseline) {
@@ -88,11 +90,13 @@ fn apply_component(
     let (baseline_path, baseline) = plan::updated_baseline(node, &staged, &plan.desired, &change.rewritten)?;
     let mut journal = Journal::default();
     journal.component = Some(component);
+
     // The manifest is saved even if it stays, because the pod is stopped by renaming it.
     let manifest = component.pod().map(kubeadm::static_pod::StaticPod::manifest_path);
     for path in change.files.keys().chain(&manifest).chain([&baseline_path]) {
         journal.files.insert(path.clone(), node.root.read_text(path).context("reading the node's files")?);
     }
+
     journal.store(&node.root, Scope::Node)?;
 
     let carries_writes = node.is_live && [Component::Etcd, Component::ApiServer].contains(&component);
@@ -113,6 +117,7 @@ fn apply_component(
             for record in change.records.iter() {
                 steps.out.emit(record)?;
             }
+
             // The new settings stay, since they may be a part of the cure.
             if carries_writes
                 && !has_written
@@ -120,6 +125,7 @@ fn apply_component(
             {
                 return report_no_write(node, component, &error, steps);
             }
+
             steps.done(component.name())?;
             return Ok(true);
         }
@@ -130,6 +136,7 @@ fn apply_component(
             return Err(error);
         }
     };
+
     let name = component.name();
     let (message, error) = match restart::with_files(node, component, &journal.files, timeout)? {
         Outcome::Ready => (
@@ -140,6 +147,7 @@ fn apply_component(
             (format!("{name} starts neither with the new settings nor with the previous ones"), "not-ready")
         }
     };
+
     Journal::remove(&node.root, Scope::Node)?;
     let mut checker = node.checker();
     checker
@@ -175,6 +183,7 @@ fn update_labels(node: &Request, before: &Files, after: &Files) -> cli::Result<(
     if labels.is_empty() || !node.is_live {
         return Ok(());
     }
+
     let node_path = kubernetes::Node::path(&node.name()?);
     let patch = json!({"metadata": {"labels": labels}});
     kubernetes::Config::load(&node.root.path(kubeadm::KUBELET_CONF))
@@ -195,6 +204,7 @@ fn label_patch(before: &str, after: &str) -> Map<String, Value> {
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .collect()
     };
+
     let before = labels(before);
     let after = labels(after);
     plan::changed_settings(&before, &after)

@@ -63,6 +63,7 @@ impl ClusterPlan {
             plan.findings = checker.findings;
             return Ok(plan);
         }
+
         let client = local_client(&node.root)?;
         let proxy_kubeconfig = plan.add_endpoint(node, &client)?;
         let due =
@@ -78,6 +79,7 @@ impl ClusterPlan {
                 addons::check_rollout(&client, addon, &mut checker)?;
                 continue;
             }
+
             let objects = Renderer::new(node, &node.root, &node_plan.desired)?.addon(addon.name())?;
             let Some(change) =
                 AddonChange::plan(&client, addon, &objects, &image, !config.is_empty(), moved)?
@@ -88,10 +90,12 @@ impl ClusterPlan {
                 replaced.push(Source::KubeProxy);
                 resolved.extend(config.iter().map(|difference| (Source::KubeProxy, *difference)));
             }
+
             resolved.extend(image.iter().map(|difference| (Source::UploadedConfig, *difference)));
             plan.changes.push(change_record(addon.object_name(), image.into_iter().chain(config)));
             plan.addons.push(change);
         }
+
         let uploaded = UPLOADED_SOURCES
             .into_iter()
             .flat_map(|source| due(source).map(move |difference| (source, difference)));
@@ -99,6 +103,7 @@ impl ClusterPlan {
             .filter(|(_, difference)| !Addon::ALL.iter().any(|addon| addon.owns(&difference.name)))
             .collect();
         plan.needs_upload = !uploaded.is_empty();
+
         let mut lost = if plan.needs_upload { lost_by_upload(node, &node_plan.desired)? } else { Vec::new() };
         lost.retain(|lost| differences[&Source::UploadedConfig].iter().all(|known| known.name != lost.name));
         for (object, is_kubelet) in [("configmap/kubeadm-config", false), ("configmap/kubelet-config", true)]
@@ -113,6 +118,7 @@ impl ClusterPlan {
                 plan.changes.push(change_record(object, differences));
             }
         }
+
         replaced.extend(UPLOADED_SOURCES.into_iter().filter(|_| plan.needs_upload));
         resolved.extend(uploaded);
         if node_plan.components.contains_key(&Component::Kubelet) {
@@ -120,6 +126,7 @@ impl ClusterPlan {
                 differences[&Source::Node].iter().filter(|difference| difference.name.starts_with("label "));
             resolved.extend(labels.map(|difference| (Source::Node, difference)));
         }
+
         (plan.resolved_findings, checker.findings) = checker.findings.into_iter().partition(|finding| {
             let is_about =
                 |name: &str| finding.why.strip_prefix(name).is_some_and(|rest| rest.starts_with(' '));
@@ -127,6 +134,7 @@ impl ClusterPlan {
                 source.check_name() == finding.check && is_about(&difference.name)
             })
         });
+
         if !node.is_forced {
             for source in replaced.into_iter() {
                 let manual = differences[&source].iter().filter(|difference| plan::is_manual(difference));
@@ -135,6 +143,7 @@ impl ClusterPlan {
                 }
             }
         }
+
         if !node.is_forced {
             for difference in &lost {
                 plan::refuse_loss(&mut checker, Source::UploadedConfig, difference);
@@ -143,6 +152,7 @@ impl ClusterPlan {
         if node_plan.findings.iter().any(|finding| finding.check == "encryption" && finding.is_failing()) {
             check_control_planes_are_known(node, &client, &mut checker)?;
         }
+
         plan.findings = checker.findings;
         Ok(plan)
     }
@@ -171,6 +181,7 @@ impl ClusterPlan {
             steps.failed("check", "guard")?;
             return Ok(false);
         }
+
         let client = local_client(&node.root)?;
         // The baseline is still to be written even when all objects are changed.
         let mut journal = Journal::default();
@@ -179,6 +190,7 @@ impl ClusterPlan {
             journal.patches.extend(change.undo.iter().cloned());
             journal.store(&node.root, Scope::Cluster)?;
             patch_all(&client, &change.patches)?;
+
             let name = change.addon.name();
             let mut checker = node.checker();
             match change.wait(&client, timeout)? {
@@ -207,6 +219,7 @@ impl ClusterPlan {
                 }
             }
         }
+
         if let Some(kubeconfig) = &self.cluster_info {
             // The stored join credentials name the former address.
             node.remove("/var/lib/bareplane/kubeadm/credentials.json")?;
@@ -215,10 +228,12 @@ impl ClusterPlan {
                 &[(endpoint::CLUSTER_INFO.into(), json!({"data": {"kubeconfig": kubeconfig}}))],
             )?;
         }
+
         if self.needs_upload {
             journal.store(&node.root, Scope::Cluster)?;
             Renderer::new(node, &node.root, desired)?.upload()?;
         }
+
         let settled = plan::settled_sources(&compare(node, desired)?.1);
         let (path, baseline) = desired
             .updated_baseline(&node.checker(), &node.root, &[], &settled)
@@ -226,6 +241,7 @@ impl ClusterPlan {
         if node.root.read_text(&path).context("reading the recorded settings")?.as_ref() != Some(&baseline) {
             node.root.write_text(&path, &baseline).context("recording the settings")?;
         }
+
         Journal::remove(&node.root, Scope::Cluster)?;
         for change in self.changes.iter() {
             steps.out.emit(change)?;
@@ -274,6 +290,7 @@ fn check_control_planes_are_known(
             .fix("add it to the document, or remove it from the cluster");
         }
     }
+
     Ok(())
 }
 

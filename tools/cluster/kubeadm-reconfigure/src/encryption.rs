@@ -24,12 +24,14 @@ impl ManagedKeys {
         let Some(active) = view.active_encryption().context("reading the encryption keys")? else {
             return Ok(None);
         };
+
         let desired = node.desired(view, node.platform.cluster.encryption)?;
         let user_path = if node.platform.cluster.encryption.is_none() {
             desired.explicit(Source::ApiServer, ENCRYPTION_FLAG)
         } else {
             None
         };
+
         let is_wanted =
             active.is_managed || node.platform.cluster.encryption.is_some() || node.new_keys.is_some();
         let has_unused_file = active.path.as_deref() != Some(ENCRYPTION_CONFIG)
@@ -104,6 +106,7 @@ pub(crate) fn check_user_file(
     if before.path == after.path {
         return Ok(());
     }
+
     let read_file = |active: &ActiveEncryption| {
         active
             .path
@@ -112,6 +115,7 @@ pub(crate) fn check_user_file(
             .transpose()
             .context("reading the encryption keys")
     };
+
     let new_content = read_file(&after)?;
     let keeps_keys = match (&before.keyring, &after.keyring) {
         (Ok(before), Ok(after)) => after.includes(before),

@@ -39,6 +39,7 @@ pub(crate) fn moved_files(node: &Request, view: &NodeRoot) -> cli::Result<Vec<(C
             files.extend(moved(&node.platform, &text).map(|text| (component, path.to_owned(), text)));
         }
     }
+
     Ok(files)
 }
 

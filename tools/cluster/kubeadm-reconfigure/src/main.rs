@@ -178,6 +178,7 @@ fn check(node: &Request, out: &mut Out) -> cli::Result {
                 .fix("`kubeadm-reconfigure apply` continues");
         }
     }
+
     out.emit_findings(checker.findings)
 }
 
@@ -188,10 +189,12 @@ fn plan(node: &Request, out: &mut Out) -> cli::Result {
     if node.has_scope(Scope::Node) {
         changes.extend(node_plan.changes());
     }
+
     changes.extend(&cluster_plan.changes);
     for change in &changes {
         out.emit(change)?;
     }
+
     out.emit_findings(&findings)?;
     Ok(Answer::from(changes.is_empty() && findings.is_empty()))
 }
@@ -204,6 +207,7 @@ fn apply(node: &Request, timeout: Duration, out: &mut Out) -> cli::Result {
     if node.has_scope(Scope::Cluster) {
         cluster::roll_back_unfinished(node, &mut steps)?;
     }
+
     let (node_plan, cluster_plan) = make_plans(node)?;
     let refusals: Vec<_> =
         node_plan.findings.iter().chain(&cluster_plan.findings).filter(|f| is_critical(f)).collect();
@@ -212,6 +216,7 @@ fn apply(node: &Request, timeout: Duration, out: &mut Out) -> cli::Result {
         steps.failed("check", "guard")?;
         return Ok(Answer::No);
     }
+
     let mut fixed_count = 0;
     if node.has_scope(Scope::Node) {
         if !apply::apply_plan(node, &node_plan, timeout, &mut steps)? {
@@ -219,6 +224,7 @@ fn apply(node: &Request, timeout: Duration, out: &mut Out) -> cli::Result {
         }
         fixed_count += node_plan.changes().count();
     }
+
     if node.has_scope(Scope::Cluster) {
         // The API server may not have answered before its restart.
         let cluster_plan = ClusterPlan::make(node, &node_plan)?;
@@ -227,6 +233,7 @@ fn apply(node: &Request, timeout: Duration, out: &mut Out) -> cli::Result {
         }
         fixed_count += cluster_plan.changes.len();
     }
+
     let (mut node_plan, mut cluster_plan) = make_plans(node)?;
     // A change that is still due did not have its effect.
     node_plan.findings.append(&mut node_plan.resolved_findings);

@@ -62,6 +62,7 @@ impl NodePlan {
             resolved_findings: Vec::new(),
             unfinished_change,
         };
+
         if !refusals.has_failures() {
             let (findings, differences) = compare(node, &view, &plan.desired)?;
             // A flow plans this before it upgrades the node, so another version does not end the planning.
@@ -76,6 +77,7 @@ impl NodePlan {
             }
             plan.predict_findings(node, &view, findings)?;
         }
+
         plan.findings.append(&mut refusals.findings);
         Ok(plan)
     }
@@ -98,14 +100,17 @@ impl NodePlan {
             self.findings = present;
             return Ok(());
         }
+
         let mut rewritten: Vec<_> =
             self.components.values().flat_map(|change| change.rewritten.clone()).collect();
         if self.has_new_patches {
             rewritten.push(Source::Options);
         }
+
         let staged = self.staged_view(view);
         let (path, baseline) = updated_baseline(node, &staged, &self.desired, &rewritten)?;
         self.findings = compare(node, &staged.with_files([(path, Some(baseline))]), &self.desired)?.0;
+
         let is_resolved = |finding: &Finding| {
             !self.findings.iter().any(|other| other.check == finding.check && other.why == finding.why)
         };
@@ -122,6 +127,7 @@ fn compare(
     let mut checker = node.checker();
     let differences =
         checker.compare_settings(view, desired, node.inspection_scope()).context("comparing the settings")?;
+
     // The cluster's plan reads these from the API, which is better than the baseline.
     let is_about_api = |finding: &Finding| {
         [Source::KubeProxy, Source::ClusterConfig, Source::Node]
@@ -226,6 +232,7 @@ impl Planner<'_> {
             Some(patches) => patches != recorded_patches,
             None => self.node.is_forced && !recorded_patches.is_empty(),
         };
+
         let mut components: BTreeMap<Component, ComponentChange> = BTreeMap::new();
         let api_files = self.api_server_files(&plan.desired)?;
         let has_new_key_flag =
@@ -233,6 +240,7 @@ impl Planner<'_> {
         if !api_files.is_empty() {
             components.entry(Component::ApiServer).or_default().files = api_files;
         }
+
         let is_stale = |source: &Source| {
             let is_patched = plan.has_new_patches && *source != Source::KubeletFlags;
             let has_due_setting = self.due(*source).any(|difference| !difference.name.starts_with("file "));
@@ -245,6 +253,7 @@ impl Planner<'_> {
             .copied()
             .filter(is_stale)
             .collect();
+
         if !stale.is_empty() || self.due(Source::Certificates).next().is_some() {
             let renderer = Renderer::new(self.node, self.view, &plan.desired)?;
             for source in stale {
@@ -259,10 +268,12 @@ impl Planner<'_> {
             }
             self.select_certificates(&renderer, &mut components)?;
         }
+
         for (component, path, content) in endpoint::moved_files(self.node, self.view)? {
             components.entry(component).or_default().files.insert(path, Some(content));
             plan.has_new_endpoint = true;
         }
+
         plan.components = components;
         Ok(())
     }
@@ -285,6 +296,7 @@ impl Planner<'_> {
                 files.insert(path.to_owned(), content);
             }
         }
+
         Ok(files)
     }
 
@@ -303,6 +315,7 @@ impl Planner<'_> {
             if due.is_empty() || !self.current.contains_key(&certificate.user) {
                 continue;
             }
+
             let kept_names: Vec<_> = self.current[&Source::Certificates]
                 .keys()
                 .filter(|setting| !due.iter().any(|difference| difference.name == **setting))
@@ -315,6 +328,7 @@ impl Planner<'_> {
             components.entry(Component::reading(certificate.user)).or_default().files.extend(files);
             last_user = last_user.max(Some(Component::reading(certificate.user)));
         }
+
         // A removed name that kubeadm adds by itself stays, and must not be due again.
         if let Some(component) = last_user {
             components.entry(component).or_default().rewritten.push(Source::Certificates);
@@ -328,6 +342,7 @@ impl Planner<'_> {
         if plan.components.is_empty() {
             return Ok(());
         }
+
         let staged = plan.staged_view(self.view);
         let staged_settings =
             plan.desired.read_node(refusals, &staged).context("reading the new settings")?;
@@ -337,6 +352,7 @@ impl Planner<'_> {
         if plan.has_new_endpoint {
             endpoint::check_new_address(self.node, refusals);
         }
+
         for (&source, before) in self.current.iter().filter(|(source, _)| **source != Source::Membership) {
             for (name, before, after) in
                 changed_settings(before, staged_settings.get(&source).unwrap_or(&no_settings))
@@ -350,6 +366,7 @@ impl Planner<'_> {
                     self.check_setting(source, (name, before, after), refusals);
                     self.check_load(source, (name, before, after), refusals)?;
                 }
+
                 let path = match (source.file(), name.strip_prefix("file ")) {
                     (_, Some(path)) => path.to_owned(),
                     (Some(path), None) => path,
@@ -362,6 +379,7 @@ impl Planner<'_> {
                 diffs.entry(path).or_insert_with(String::new).push_str(&diff_lines(name, before, after));
             }
         }
+
         match &self.keys {
             Some(keys) => {
                 let diff =
@@ -370,6 +388,7 @@ impl Planner<'_> {
             }
             None => encryption::check_user_file(self.node, self.view, &staged, refusals)?,
         }
+
         self.check_restarts(plan, refusals)?;
         for change in plan.components.values_mut() {
             for (path, content) in &change.files {
@@ -401,6 +420,7 @@ impl Planner<'_> {
                         restored,
                     ));
                 }
+
                 if !self.node.is_forced && !may_be_patched {
                     let reason =
                         format!("{} was changed by hand, and this change would undo that", edit.name);
@@ -411,6 +431,7 @@ impl Planner<'_> {
                 }
             }
         }
+
         Ok(diffs)
     }
 
@@ -424,6 +445,7 @@ impl Planner<'_> {
             .differences(source)
             .iter()
             .find(|difference| difference.name == name && is_manual(difference));
+
         if let Some(obstacle) = limits::obstacle(source, name, before, after) {
             let finding = refuse(
                 refusals,
@@ -474,6 +496,7 @@ impl Planner<'_> {
             )
             .fix("run `kubeadm-reconfigure apply` on this node with --patches, or with --force");
         }
+
         for source in plan.components.keys().flat_map(|component| component.sources()) {
             let names = self.current.get(source).into_iter().flat_map(Settings::keys);
             for name in names.filter_map(|name| name.strip_prefix("second manifest ")) {
@@ -485,6 +508,7 @@ impl Planner<'_> {
                 .fix("move that file out of /etc/kubernetes/manifests");
             }
         }
+
         Ok(())
     }
 
@@ -495,12 +519,14 @@ impl Planner<'_> {
             (_, None) => Action::Delete,
             _ => Action::Update,
         };
+
         // Every run generates new keys and certificates, so their digests would differ from those of `apply`.
         let is_generated =
             path == ENCRYPTION_CONFIG || matches!(path.rsplit('.').next(), Some("key" | "crt"));
         let digest = |content: Option<&str>| {
             if is_generated { None } else { content.map(|content| files::sha256_hex(content.as_bytes())) }
         };
+
         Ok(Change {
             target: self.node.host.name.clone(),
             path: Some(path.to_owned()),

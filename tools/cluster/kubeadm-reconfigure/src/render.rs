@@ -61,10 +61,12 @@ impl<'a> Renderer<'a> {
     pub(crate) fn new(node: &'a Request, view: &NodeRoot, desired: &'a DesiredSettings) -> cli::Result<Self> {
         let mut documents = desired.documents().to_vec();
         documents[0]["nodeRegistration"]["name"] = node.name()?.into();
+
         // A pending upgrade must not arrive this way.
         let versions = |is_live| view.versions(is_live).context("reading the node's versions");
         let mut installed =
             versions(false)?.into_iter().find(|installed| installed.component == "kube-apiserver");
+
         // Starting the kubelet takes longer than all else here.
         if installed.is_none() {
             installed = versions(node.is_live)?.into_iter().next();
@@ -96,6 +98,7 @@ impl<'a> Renderer<'a> {
                 extra_args[name] = json!(value);
             }
         };
+
         let phase: &[&str] = match source {
             Source::Etcd => {
                 let etcd = &mut documents[1]["etcd"]["local"];
@@ -123,6 +126,7 @@ impl<'a> Renderer<'a> {
             }
             _ => &["control-plane", "all"],
         };
+
         let path = source.file().unwrap_or_default();
         self.dry_run.render(phase, &documents, &self.proxy_variables(source, &path, differences)?)?;
         self.dry_run.read(path.rsplit('/').next().unwrap_or_default())
@@ -138,6 +142,7 @@ impl<'a> Renderer<'a> {
         if !Source::STATIC_PODS.contains(&source) {
             return Ok(Vec::new());
         }
+
         let pod = self.node.root.read_yaml(path).context("reading the manifest")?.unwrap_or_default();
         let variables =
             pod["spec"]["containers"][0]["env"].as_array().into_iter().flatten().filter_map(|variable| {
@@ -162,18 +167,21 @@ impl<'a> Renderer<'a> {
     ) -> cli::Result<BTreeMap<String, String>> {
         let pki_dir = self.desired.certificates_dir();
         let mut documents = self.documents.clone();
+
         // kubeadm never replaces a certificate, so it gets a directory with nothing but the CA.
         documents[1]["certificatesDir"] = format!("{}/{}", self.dry_run.directory, certificate.phase).into();
         let names = certificate.names_field.iter().fold(&mut documents[1], |value, field| &mut value[field]);
         for name in kept_names.iter() {
             append(names, json!(name));
         }
+
         let directory = self.node.root.path(&self.dry_run.directory).join(certificate.phase);
         fs::create_dir_all(directory.join("etcd")).context("creating a directory")?;
         for extension in ["crt", "key"] {
             let name = format!("{}.{extension}", certificate.ca_stem);
             symlink(format!("{pki_dir}/{name}"), directory.join(&name)).context("linking the CA")?;
         }
+
         self.dry_run.run(&["certs", certificate.phase], &documents, &[])?;
         let read = |extension| {
             let name = format!("{}.{extension}", certificate.stem);

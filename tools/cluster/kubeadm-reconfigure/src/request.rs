@@ -86,10 +86,12 @@ impl NodeArgs {
         if self.only == Some(Scope::Cluster) && !(node.is_live && node.host.has_role(Role::ControlPlane)) {
             return Err(Error::invalid("reading arguments", "--only cluster needs a running control plane"));
         }
+
         let keyring = self.encryption_config.as_deref().map(read_keyring).transpose()?;
         if matches!(keyring, Some(None)) {
             return Err(Error::invalid("reading --encryption-config", "the file is empty"));
         }
+
         Ok(Request {
             node,
             kubeadm: self.kubeadm.clone(),
@@ -140,6 +142,7 @@ impl Request {
                 .file("/etc/kubernetes")
                 .fix("`kubeadm-join check` tells what is here");
         }
+
         Ok(has_joined)
     }
 

@@ -88,15 +88,18 @@ pub(crate) fn with_files(
     if !node.is_live {
         return restore_without_waiting(node, component, files).map(|()| Outcome::Ready);
     }
+
     let stop = StopSignal::on_signals().context("catching signals")?;
     let Some(pod) = component.pod() else {
         write_files(node, component, files)?;
         return restart_kubelet(node, &stop, timeout);
     };
+
     let pods = StaticPods::new(&node.root);
     pods.stop(&[pod], Instant::now() + timeout).context(format!("stopping {}", pod.name()))?;
     let started_at = SystemTime::now();
     restore_without_waiting(node, component, files)?;
+
     // The kubelet deletes the logs of older containers, so they are counted as they appear.
     let mut logs = BTreeSet::new();
     let mut last_error = None;
@@ -124,6 +127,7 @@ pub(crate) fn end_back_off(node: &Request, timeout: Duration) -> cli::Result<()>
     let pods = StaticPods::new(&node.root);
     let mut leaders = pods.installed().context("reading the manifests")?;
     leaders.retain(|pod| matches!(pod, StaticPod::ControllerManager | StaticPod::Scheduler));
+
     let wait = || {
         let deadline = Instant::now() + SHORT_BACK_OFF;
         leaders.iter().try_for_each(|pod| pods.wait_until_ready(*pod, deadline))
@@ -133,11 +137,13 @@ pub(crate) fn end_back_off(node: &Request, timeout: Duration) -> cli::Result<()>
         Ok(()) | Err(PodError::NotReady(..)) => return Ok(()),
         Err(error) => return Err(error).context("waiting for the controller manager and the scheduler"),
     }
+
     cli::verbose("restarting the kubelet, which delays the controller manager or the scheduler");
     let stop = StopSignal::on_signals().context("catching signals")?;
     if let Outcome::NotReady(reason) = restart_kubelet(node, &stop, timeout)? {
         return Err(Error::unavailable("restarting the kubelet", reason));
     }
+
     // It may have been broken before, which is no reason to stop this change.
     wait().unwrap_or_else(|error| cli::warn(error.to_string()));
     Ok(())
@@ -190,6 +196,7 @@ fn wait_until_ready(
         }
         stop.sleep(POLL_INTERVAL);
     }
+
     None
 }
 
@@ -218,6 +225,7 @@ fn error_line(log: &[u8]) -> Option<String> {
         "\"fatal\"",
         "\"panic\"",
     ];
+
     let line = log.lines().rev().find(|line| markers.iter().any(|marker| line.contains(marker)))?;
     let message = [" stderr F ", " stdout F "]
         .iter()
@@ -237,11 +245,13 @@ fn restart_kubelet(node: &Request, stop: &StopSignal, timeout: Duration) -> cli:
     if run("systemctl", &["restart", "kubelet"]).is_none() {
         return Ok(Outcome::NotReady("`systemctl restart kubelet` failed".to_owned()));
     }
+
     let restart_count = || {
         let count =
             run("systemctl", &["show", "--property=NRestarts", "--value", "kubelet"]).unwrap_or_default();
         String::from_utf8_lossy(&count).trim().parse::<usize>().unwrap_or_default()
     };
+
     // systemd keeps the count if the unit was waiting for an automatic restart.
     let earlier_restarts = restart_count();
     let outcome = wait_until_ready(stop, timeout, || {
@@ -254,6 +264,7 @@ fn restart_kubelet(node: &Request, stop: &StopSignal, timeout: Duration) -> cli:
         if is_ready {
             return Probe::Ready;
         }
+
         let reason = "it does not answer its health check".to_owned();
         if restart_count() + 1 >= earlier_restarts + MAX_STARTS {
             Probe::Crashing(reason)
@@ -281,6 +292,7 @@ fn kubelet_probe_url(node: &Request) -> cli::Result<Option<String>> {
         .read_yaml(&Source::KubeletConfig.file().unwrap_or_default())
         .context(context)?
         .unwrap_or_default();
+
     let mut flags = kubeadm::Settings::new();
     for (path, variable) in [
         (Source::KubeletFlags.file().unwrap_or_default().as_str(), "KUBELET_KUBEADM_ARGS"),
@@ -292,6 +304,7 @@ fn kubelet_probe_url(node: &Request) -> cli::Result<Option<String>> {
             variable,
         ));
     }
+
     let port =
         flags.get("--healthz-port").and_then(|port| port.parse().ok()).or(config["healthzPort"].as_u64());
     let address =
@@ -301,6 +314,7 @@ fn kubelet_probe_url(node: &Request) -> cli::Result<Option<String>> {
         Some(address) if address.contains(':') => format!("[{address}]"),
         Some(address) => address.to_owned(),
     };
+
     if port == Some(0) {
         return Ok(None);
     }

@@ -91,6 +91,7 @@ impl NextArgs {
             );
             return Err(Error::invalid("reading arguments", reason));
         }
+
         let keyrings = self.keys.iter().map(|path| read_keyring(path)).collect::<cli::Result<Vec<_>>>()?;
         let keyrings: Vec<_> = keyrings.into_iter().flatten().collect();
         if keyrings.is_empty() {
@@ -99,6 +100,7 @@ impl NextArgs {
                 "all files are empty: no control plane has an API server",
             ));
         }
+
         let (check, why, keyring) =
             match next_step(&keyrings, platform.cluster.encryption).context("comparing the keys")? {
                 None => return Ok(Answer::Yes),
@@ -112,6 +114,7 @@ impl NextArgs {
                     ("remove-key", "Secrets may still be stored with a former provider", keyring)
                 }
             };
+
         write_private(&self.out, &keyring.to_yaml())?;
         let apply = format!("`{TOOL} apply --encryption-config {}", self.out.display());
         let fix = if check == "remove-key" {
@@ -165,6 +168,7 @@ pub(crate) fn rewrite_secrets(out: &mut Out) -> cli::Result {
             Err(error) if error.is_not_found() => Ok(()),
             result => result.map(drop).context(format!("rewriting {path}")),
         };
+
     thread::scope(|scope| {
         let chunks = paths.chunks(paths.len().div_ceil(WRITER_COUNT).max(1));
         let writers: Vec<_> =

@@ -28,6 +28,7 @@ pub(crate) fn apply(
     if plan.changes(node).is_empty() {
         return Ok(());
     }
+
     let mut steps = StepReporter::new(out);
     let is_repair = plan.scope == Scope::Expired && node.is_live;
     if is_repair {
@@ -37,10 +38,12 @@ pub(crate) fn apply(
         renew_certificates(node, kubeadm, plan, steps.out)?;
         steps.done("renew")?;
     }
+
     if plan.kubelet.needs_restart() {
         renew_kubelet(node, kubeadm, plan, kubelet_credentials, deadline, steps.out)?;
         steps.done("restart-kubelet")?;
     }
+
     // etcd and the API server reload their certificates, and may have recovered by now.
     let pods = if is_repair { unready_pods(node) } else { plan.pods.clone() };
     if !pods.is_empty() {
@@ -52,9 +55,11 @@ pub(crate) fn apply(
         }
         steps.done("restart-pods")?;
     }
+
     if node.is_live {
         verify::wait_until_in_effect(node, plan, deadline)?;
     }
+
     node.remove(marks::REPAIR)?;
     steps.done("verify")
 }
@@ -69,6 +74,7 @@ fn renew_certificates(node: &Node, kubeadm: &Path, plan: &Plan, out: &mut Out) -
         let renewed = read_leaf(node, &due.path)?;
         is_still_due |= renewed.is_some_and(|leaf| plan.scope.includes(leaf.not_after, SystemTime::now()));
     }
+
     if is_still_due && plan.scope != Scope::All {
         cli::warn("the new certificates also expire within the given time: every run will renew them");
     }
@@ -79,6 +85,7 @@ fn renew_certificates(node: &Node, kubeadm: &Path, plan: &Plan, out: &mut Out) -
             why: "copies of admin.conf, such as ~/.kube/config, still have the old certificate".into(),
         })?;
     }
+
     Ok(())
 }
 
@@ -99,6 +106,7 @@ fn renew_kubelet(
     if node.is_live {
         kubeadm::static_pod::restart_kubelet(deadline).context("restarting the kubelet")?;
     }
+
     node.remove(marks::RESTART_KUBELET)?;
     let paths = plan.kubelet.paths().into_iter().chain([KUBELET_UNIT]);
     for record in paths.map(|path| node.change(path, Action::Update)) {

@@ -41,6 +41,7 @@ pub(crate) fn run(node: &Node, out: &mut Out) -> cli::Result {
         if stop.sleep(RETRY_DELAY) {
             return Ok(Answer::Yes);
         }
+
         let error = result.err().map(|error| error.to_string());
         if error != last_error
             && let Some(message) = error.as_ref()
@@ -54,6 +55,7 @@ pub(crate) fn run(node: &Node, out: &mut Out) -> cli::Result {
 /// A watch without a resource version starts with the requests that exist.
 fn watch(client: &Client, node: &Node, out: &mut Out) -> cli::Result<()> {
     const CONTEXT: &str = "watching the certificate signing requests";
+
     for event in client.watch(REQUESTS, QUERY, "", Instant::now() + WATCH_TIMEOUT).context(CONTEXT)? {
         let WatchEvent::Applied(SigningRequest { metadata, spec, status }) = event.context(CONTEXT)? else {
             continue;
@@ -61,6 +63,7 @@ fn watch(client: &Client, node: &Node, out: &mut Out) -> cli::Result<()> {
         if !status["conditions"][0].is_null() {
             continue;
         }
+
         let path = format!("{REQUESTS}/{}", metadata.name);
         if let Err(reason) = spec.check(&node.platform) {
             out.emit(
@@ -80,8 +83,10 @@ fn watch(client: &Client, node: &Node, out: &mut Out) -> cli::Result<()> {
                 diff: None,
             })?;
         }
+
         out.flush()?;
     }
+
     Ok(())
 }
 

@@ -105,6 +105,7 @@ pub(crate) fn find_due(
         let authorities = pki::x509::parse_certificates(
             &node.read(&node.pki_path(&format!("{ca}.crt")))?.unwrap_or_default(),
         );
+
         let (Some(certificate), Ok(authorities)) = (parse_own_certificate(&path, &content), authorities)
         else {
             refuse(UNREADABLE);
@@ -116,6 +117,7 @@ pub(crate) fn find_due(
             }
             continue;
         };
+
         let leaf = &chain[0];
         // kubeadm writes the key before the certificate.
         let key = base_name.map(|base| node.read(&node.pki_path(&format!("{base}.key")))).transpose()?;
@@ -125,6 +127,7 @@ pub(crate) fn find_due(
         if !has_other_key && !scope.includes(leaf.not_after, now) {
             continue;
         }
+
         let has_ca_key = node.root.path(&node.pki_path(&format!("{ca}.key"))).exists();
         let is_external_etcd = ca == "etcd/ca" && !node.installed_pods.contains(&StaticPod::Etcd);
         if !authorities.iter().any(|authority| leaf.is_signed_by(authority))
@@ -142,6 +145,7 @@ pub(crate) fn find_due(
             due.push(DueCertificate { name, path: path.clone(), sha256: leaf.sha256.clone() });
         }
     }
+
     Ok(due)
 }
 

@@ -77,6 +77,7 @@ impl<'a> Issuer<'a> {
     pub(crate) fn create_authority(&self) -> cli::Result<String> {
         let directory = format!("{STATE_DIR}/new");
         let config = format!("{STATE_DIR}/new/kubeadm.yaml");
+
         // kubeadm would keep the files of an interrupted run.
         std::fs::remove_dir_all(self.node.root.path(&directory)).ok();
         self.node.create_private_dir(&directory)?;

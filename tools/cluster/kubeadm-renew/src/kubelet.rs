@@ -46,6 +46,7 @@ impl KubeletPlan {
             is_restart_pending: node.root.path(marks::RESTART_KUBELET).exists(),
             ..Self::default()
         };
+
         let kubeconfig = node.read(KUBELET_CONF)?.unwrap_or_default();
         let embedded = match parse_own_certificate(KUBELET_CONF, &kubeconfig) {
             Some(CertificateSource::Embedded(chain)) => chain.into_iter().next(),
@@ -60,11 +61,13 @@ impl KubeletPlan {
                 return Ok(plan);
             }
         };
+
         let rotated = read_leaf(node, CLIENT_CERTIFICATE)?;
         let current = rotated.as_ref().or(embedded.as_ref());
         if current.is_none_or(|current| is_overdue(current.not_before, current.not_after, now)) {
             plan.locked_out_as = Some(current.and_then(node_name).unwrap_or(&node.host.name).to_owned());
         }
+
         plan.is_kubeconfig_due = embedded.is_some_and(|embedded| {
             plan.locked_out_as.is_some()
                 || (rotated.is_some() && (scope != Scope::Expired || embedded.not_after <= now))
@@ -91,6 +94,7 @@ impl KubeletPlan {
         if let Some((name, pem)) = self.locked_out_as.as_deref().zip(credentials) {
             install_client_certificate(node, name, pem)?;
         }
+
         if self.is_kubeconfig_due {
             let kubeconfig = node.read(KUBELET_CONF)?.unwrap_or_default();
             let edited = refer_to_rotated_file(&String::from_utf8_lossy(&kubeconfig));
@@ -104,8 +108,10 @@ impl KubeletPlan {
                     error.hint(format!("set client-certificate and client-key to {CLIENT_CERTIFICATE}"))
                 );
             }
+
             node.write(KUBELET_CONF, edited.as_bytes(), 0o600)?;
         }
+
         if self.is_serving_due {
             // The kubelet creates both at its start. The certificate goes last: while it exists, it is due.
             node.remove(SERVING_KEY)?;
@@ -171,6 +177,7 @@ fn install_client_certificate(node: &Node, name: &str, pem: &[u8]) -> cli::Resul
     if !is_valid {
         return Err(Error::invalid(context, format!("they are not those of {name} in this cluster")));
     }
+
     let time = cli::rfc3339(SystemTime::now()).to_string().replace(['T', ':'], "-");
     let file_name = format!("kubelet-client-{}.pem", time.split('.').next().unwrap_or_default());
     node.write(&format!("{PKI_DIR}/{file_name}"), pem, 0o600)?;

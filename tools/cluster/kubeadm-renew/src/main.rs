@@ -267,6 +267,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 let half = Scope::Within(scope.within.map_or(Duration::ZERO, |time| *time / 2));
                 is_urgent = !Plan::build(&node, half, true, true, SystemTime::now())?.certificates.is_empty();
             }
+
             let turn = if *take_turns { Some(Turn::take(&node, **timeout, is_urgent)?) } else { None };
             let keeps_etcd = scope.keep_etcd || turn.as_ref().is_some_and(|turn| turn.lacks_peer);
             let _lock = node.lock(Instant::now() + **timeout)?;
@@ -275,6 +276,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if !plan.findings.is_empty() {
                 return out.emit_findings(&plan.findings);
             }
+
             let deadline = Instant::now() + **timeout;
             apply::apply(
                 &node,

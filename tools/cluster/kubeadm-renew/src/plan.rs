@@ -47,6 +47,7 @@ impl Plan {
         } else {
             Vec::new()
         };
+
         let kubelet = KubeletPlan::build(node, scope, now, &mut findings)?;
         let can_issue = node.api_server.is_some() && node.root.path(&node.pki_path("ca.key")).exists();
         if !can_issue
@@ -55,6 +56,7 @@ impl Plan {
         {
             findings.push(LOCKED_OUT.finding(name, Status::Fail));
         }
+
         let is_repair_pending = node.root.path(marks::REPAIR).exists();
         let pods = if !node.is_live {
             Vec::new()
@@ -84,6 +86,7 @@ impl Plan {
         if self.kubelet.needs_restart() {
             paths.push(KUBELET_UNIT.to_owned());
         }
+
         paths.extend(self.pods.iter().map(|pod| pod.manifest_path()));
         let mut changes: Vec<_> = paths.iter().map(|path| node.change(path, Action::Update)).collect();
         if self.is_repair_pending {
@@ -110,6 +113,7 @@ fn outdated_pods(node: &Node, certificates: &[DueCertificate]) -> cli::Result<Ve
             outdated.push(pod);
         }
     }
+
     Ok(outdated)
 }
 

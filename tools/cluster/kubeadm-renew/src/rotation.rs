@@ -55,12 +55,14 @@ pub(crate) fn start(node: &Node, kubeadm: &Path) -> cli::Result<Vec<u8>> {
     if let Some(keys) = node.read(KEYS_FILE)? {
         return Ok(keys);
     }
+
     let read = |path: &str| {
         let content = node
             .read(path)?
             .ok_or_else(|| Error::invalid("starting the rotation", format!("{path} is missing")))?;
         cli::Result::Ok(String::from_utf8_lossy(&content).into_owned())
     };
+
     // Without its key, the CA is an external one.
     read(&node.pki_path("ca.key"))?;
     let directory = Issuer::new(node, kubeadm)?.create_authority()?;
@@ -76,6 +78,7 @@ pub(crate) fn start(node: &Node, kubeadm: &Path) -> cli::Result<Vec<u8>> {
             );
             continue;
         }
+
         other_authorities.push(Authority {
             name: name.to_owned(),
             old_certificates: read(&node.pki_path(&format!("{name}.crt")))?,
@@ -140,6 +143,7 @@ impl<'a> Rotation<'a> {
         if !self.is_due()? {
             return Ok(Answer::Yes);
         }
+
         let node = self.node;
         let keys = &self.keys;
 
@@ -167,9 +171,11 @@ impl<'a> Rotation<'a> {
             }
             Phase::Objects => rotation_objects::replace(node, keys, deadline, out)?,
         }
+
         if node.is_live && self.phase != Phase::Objects {
             self.restart(deadline)?;
         }
+
         node.write(PROGRESS_FILE, &self.progress(self.phase), 0o600)?;
         node.remove(CREDENTIALS_FILE)?;
         let name = self.phase.to_possible_value().unwrap_or_default();
@@ -184,6 +190,7 @@ impl<'a> Rotation<'a> {
         if node.api_server.is_some() {
             node.write(&node.pki_path("sa.pub"), token_keys.as_bytes(), 0o600)?;
         }
+
         for path in KUBECONFIGS {
             if let Some(kubeconfig) = node.read(path)? {
                 node.write(
@@ -211,6 +218,7 @@ impl<'a> Rotation<'a> {
         if keys.private_ca_key.is_empty() {
             return Err(Error::invalid(format!("reading {KEYS_FILE}"), "it has no private keys"));
         }
+
         // kubeadm signs with the first certificate of ca.crt.
         self.trust(authorities, token_keys)?;
         node.write(&node.pki_path("ca.key"), keys.private_ca_key.as_bytes(), 0o600)?;
@@ -227,6 +235,7 @@ impl<'a> Rotation<'a> {
             )?;
             names.push(&authority.name);
         }
+
         let issuer = Issuer::new(node, kubeadm)?;
         let options = issuer.renewal_options();
         for due in certificates::issued_by(node, &names)? {
@@ -246,6 +255,7 @@ impl<'a> Rotation<'a> {
         if let Some(certificate) = certificate {
             node.write(&node.pki_path(SIGNER_FILE), certificate.as_bytes(), 0o644)?;
         }
+
         let (from, to) = if certificate.is_some() { (usual, own) } else { (own, usual) };
         // An interrupted restart has left the manifest under its other name.
         for path in [pod.manifest_path(), pod.stopped_path()] {
@@ -273,10 +283,12 @@ impl<'a> Rotation<'a> {
             }
             node.pods().start(&pods, deadline).context("starting the static pods")?;
         }
+
         if self.phase != Phase::Sign {
             // At its start, the kubelet also requests a new token for each pod.
             restart_kubelet(deadline).context("restarting the kubelet")?;
         }
+
         node.restart_agents();
         let local_api = node
             .api_server
@@ -287,6 +299,7 @@ impl<'a> Rotation<'a> {
         if self.phase == Phase::Kubelet {
             poll(deadline, || kubelet::check_serving_certificate(node))?;
         }
+
         if [Phase::Pods, Phase::Kubelet].contains(&self.phase) {
             rotation_objects::restart_daemon_pods(node, deadline)?;
         }

@@ -61,9 +61,11 @@ pub(crate) fn restart_daemon_pods(node: &Node, deadline: Instant) -> cli::Result
     let list = || client.list::<Object>("/api/v1/pods", &query, soon()).unavailable(context);
     let mut pods = poll(deadline, list)?;
     pods.retain(|pod| pod.metadata.owner_references.iter().any(|owner| owner.kind == "DaemonSet"));
+
     for pod in pods.iter() {
         poll(deadline, || delete(&client, pod, "pods"))?;
     }
+
     // Until then, the roll would take the former pods for the new ones.
     poll(deadline, || {
         match list()?.iter().find(|pod| pods.iter().any(|old| old.metadata.uid == pod.metadata.uid)) {
@@ -81,15 +83,18 @@ pub(crate) fn replace(node: &Node, keys: &RotationKeys, deadline: Instant, out: 
             .map(drop)
             .context(format!("changing {path}"))
     };
+
     let info: Value = poll(deadline, || client.get(CLUSTER_INFO, soon()).context("reading cluster-info"))?;
     let kubeconfig = with_authorities(info["data"]["kubeconfig"].as_str().unwrap_or_default(), &keys.ca);
     patch(CLUSTER_INFO, json!({"kubeconfig": kubeconfig}))?;
+
     let mut authorities = json!({"client-ca-file": keys.ca});
     if let Some(front_proxy) =
         keys.other_authorities.iter().find(|authority| authority.name == FRONT_PROXY_CA)
     {
         authorities["requestheader-client-ca-file"] = json!(front_proxy.certificate);
     }
+
     patch(AUTHENTICATION, authorities)?;
     out.emit(&node.change("configmap/cluster-info", Action::Update))?;
     let secrets = |kind: &str| {
@@ -97,11 +102,13 @@ pub(crate) fn replace(node: &Node, keys: &RotationKeys, deadline: Instant, out: 
             .list::<Object>("/api/v1/secrets", &format!("fieldSelector=type%3D{kind}"), soon())
             .context("listing the Secrets")
     };
+
     // Leaked credentials may have been used to create bootstrap tokens. kubeadm-certs is deleted with its token.
     for token in secrets("bootstrap.kubernetes.io%2Ftoken")? {
         delete(&client, &token, "secrets")?;
         out.emit(&node.change(&format!("secret/kube-system/{}", token.metadata.name), Action::Delete))?;
     }
+
     node.remove(JOIN_CREDENTIALS)?;
     // The controller manager fills these in again.
     for secret in secrets("kubernetes.io%2Fservice-account-token")? {

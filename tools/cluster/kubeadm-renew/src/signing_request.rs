@@ -34,15 +34,18 @@ impl Spec {
         let mut nodes = platform.control_planes().chain(platform.with_role(Role::Worker));
         let host =
             nodes.find(|host| is_name_of(platform, host, node)).ok_or("its node is not in the document")?;
+
         if let Some(usage) = self.usages.iter().find(|usage| !SERVER_USAGES.contains(&usage.as_str())) {
             return Err(format!("it asks for the usage {usage:?}"));
         }
+
         let request =
             BASE64.decode(self.request.as_bytes()).ok().and_then(|pem| ServerRequest::from_pem(&pem));
         let request = request.ok_or("it is not one request for DNS names and addresses")?;
         if request.common_name != self.username || request.organization != NODES_GROUP {
             return Err("its subject is not its user".into());
         }
+
         let names = request.dns_names.into_iter().filter(|name| !is_name_of(platform, host, name));
         let addresses =
             request.ip_addresses.iter().filter(|address| host.addresses().all(|own| own != **address));
@@ -75,6 +78,7 @@ mod tests {
             CertificateParams::new(names.iter().copied().map(String::from).collect::<Vec<_>>()).unwrap();
         params.distinguished_name.push(DnType::CommonName, &*username);
         params.distinguished_name.push(DnType::OrganizationName, NODES_GROUP);
+
         let pem = params.serialize_request(&KeyPair::generate().unwrap()).unwrap().pem().unwrap();
         Spec {
             username,
@@ -89,6 +93,7 @@ mod tests {
         let platform = platform::parse(DOCUMENT).unwrap();
         let own = request("w1", &["w1", "10.1.0.2"]);
         assert_eq!(own.check(&platform), Ok(()));
+
         let twice = BASE64.encode(&BASE64.decode(own.request.as_bytes()).unwrap().repeat(2));
         for (spec, reason) in [
             (request("w9", &["w9"]), "not in the document"),

@@ -43,6 +43,7 @@ impl Turn {
         if node.api_server.is_none() {
             return require_schedulable(node).map(|()| turn);
         }
+
         turn.locks = lock_out_operations(node)?;
         // Only this run can start the pods that an interrupted one has stopped.
         if node.pods().stopped().context("reading the static pods")?.is_empty() {
@@ -55,6 +56,7 @@ impl Turn {
                 result => result?,
             }
         }
+
         Ok(turn)
     }
 
@@ -99,10 +101,12 @@ fn lock_out_operations(node: &Node) -> Result<Vec<Lock>> {
         std::fs::write(holder, format!("the renewal of certificates on {}", node.host.name))
             .context(CONTEXT)?;
     }
+
     if node.root.path(cluster_records::rotation::KEYS_FILE).exists() {
         return Err(Error::unavailable(CONTEXT, "a rotation of the CA is unfinished")
             .hint("run `cluster-renew --rotate-ca`"));
     }
+
     let journal =
         node.read(ROLL_JOURNAL)?.map(|json| serde_json::from_slice::<Value>(&json).unwrap_or_default());
     if journal.is_some_and(|journal| journal["is_finished"] != true) {
@@ -127,6 +131,7 @@ fn acquire_lease(client: &Client, host: &str, duration: Duration) -> Result<Stri
             client.delete(&path, &lease.metadata.uid, None, request_deadline()).unavailable(CONTEXT)?;
         }
     }
+
     let now = format!("{:.19}.000000Z", cli::rfc3339(SystemTime::now()).to_string());
     let lease = json!({"metadata": {"name": LEASE_NAME},
         "spec": {"holderIdentity": host, "renewTime": now, "leaseDurationSeconds": duration.as_secs().max(1)}});
@@ -148,6 +153,7 @@ fn require_ready_peers(node: &Node) -> Result<()> {
             return Err(Error::unavailable(CONTEXT, format!("the API server of {} is not ready", peer.name)));
         }
     }
+
     Ok(())
 }
 

@@ -32,6 +32,7 @@ fn check(node: &Node, plan: &Plan) -> cli::Result<()> {
             }
         }
     }
+
     let mut local_api = None;
     if let Some(api) = manifest(StaticPod::ApiServer)? {
         if let Some((address, path)) = api.api_address().zip(api.flag_file("--tls-cert-file")) {
@@ -44,6 +45,7 @@ fn check(node: &Node, plan: &Plan) -> cli::Result<()> {
             check_login(node, ADMIN_CONF, local_api.as_deref())?;
         }
     }
+
     if plan.kubelet.locked_out_as.is_some() || plan.kubelet.is_kubeconfig_due {
         check_login(node, KUBELET_CONF, local_api.as_deref())?;
     }

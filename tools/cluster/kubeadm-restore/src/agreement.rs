@@ -33,6 +33,7 @@ impl Restore {
         if chosen.is_empty() {
             chosen.extend(reports.first());
         }
+
         chosen.sort_by_key(|report| &report.name);
         chosen.dedup_by_key(|report| report.name.clone());
         let hosts: Vec<_> = chosen.iter().map(|report| report.name.clone()).collect();
@@ -44,9 +45,11 @@ impl Restore {
                 && report.last_snapshot.as_ref() == Some(&report.snapshot)
                 && report.last_members.as_ref() == Some(&members)
         });
+
         let are_all =
             |phase: Phase| chosen.iter().all(|report| report.last_phase.as_deref() == Some(phase.name()));
         let is_healthy = reports.iter().any(|report| report.is_healthy);
+
         // A restore that has stopped nothing starts over: the cluster may have recovered since.
         let is_continued = is_same && !are_all(Phase::Prepared) && !are_all(Phase::Finished);
         let is_repeated = is_same
@@ -54,6 +57,7 @@ impl Restore {
             && is_healthy
             && !force
             && now.saturating_sub(last_id) < REPETITION_SECONDS;
+
         let mut running_outside: Vec<_> = reports
             .iter()
             .flat_map(|report| &report.running)
@@ -62,6 +66,7 @@ impl Restore {
             .collect();
         running_outside.sort();
         running_outside.dedup();
+
         Self {
             id: if is_continued || is_repeated { last_id } else { now.max(last_id.saturating_add(1)) },
             is_refused: is_healthy && !force && !is_continued && !is_repeated,

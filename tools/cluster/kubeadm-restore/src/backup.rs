@@ -39,9 +39,11 @@ impl Backup {
         let database = bolt::check(&snapshot, database_bytes)
             .invalid(&context)
             .map_err(|error| error.hint("`etcd-check verify` checks a backup"))?;
+
         let mut trailer = [0; TRAILER_BYTES];
         snapshot.read_exact_at(&mut trailer, database_bytes).context(&context)?;
         let snapshot_hash = data_encoding::HEXLOWER.encode(&trailer);
+
         Ok(Self {
             file,
             context,

@@ -57,6 +57,7 @@ impl<'a> DataDir<'a> {
         let context = || format!("writing into {}", self.path);
         self.node.create_private_dir(&self.path)?;
         self.remove_staged().context(context())?;
+
         let staging = self.staging();
         fs::create_dir(&staging).context(context())?;
         let snapshot_path = staging.join("snapshot.db");
@@ -64,6 +65,7 @@ impl<'a> DataDir<'a> {
         File::create(&snapshot_path)
             .and_then(|mut file| io::copy(&mut snapshot, &mut file))
             .context(context())?;
+
         let (name, peer_urls) = survey::name_and_peer_urls(self.node)?;
         let mut args: Vec<OsString> = vec![
             "snapshot".into(),
@@ -72,6 +74,7 @@ impl<'a> DataDir<'a> {
             "--data-dir".into(),
             staging.join("data").into(),
         ];
+
         args.extend(
             [
                 format!("--name={name}"),
@@ -83,6 +86,7 @@ impl<'a> DataDir<'a> {
             ]
             .map(OsString::from),
         );
+
         let own_image = self.node.etcd.as_ref().and_then(|etcd| etcd.image());
         let image = own_image.or_else(|| backup.metadata()?.etcd_image.as_deref());
         let result = image::run_etcdutl(program, image.filter(|_| self.node.is_live), &args, deadline);
@@ -91,6 +95,7 @@ impl<'a> DataDir<'a> {
             self.remove_staged().context(context())?;
             return result;
         }
+
         fs::remove_file(&snapshot_path).context(context())?;
         nix::unistd::syncfs(File::open(&staging).context(context())?).unavailable(context())
     }
@@ -109,6 +114,7 @@ impl<'a> DataDir<'a> {
             }
             fs::rename(self.staged_member(), &member).context(context())?;
         }
+
         files::sync_directory(&member).context(context())?;
         self.remove_staged().context(context())
     }

@@ -33,6 +33,7 @@ impl FormerManifests {
         if metadata.api_server_image.as_deref().and_then(tag) != Some(&version) {
             return Ok(former);
         }
+
         for pod in node.installed_pods.clone() {
             let wanted =
                 if pod == StaticPod::Etcd { &metadata.etcd_image } else { &metadata.api_server_image };
@@ -41,11 +42,13 @@ impl FormerManifests {
             else {
                 continue;
             };
+
             let is_newer = minor_version(current) > minor_version(wanted);
             // Another patch of etcd may be a setting, and reads the same data.
             if tag(current) == tag(wanted) || (pod == StaticPod::Etcd && !is_newer) {
                 continue;
             }
+
             match find(node, pod, wanted)? {
                 Some((text, manifest)) => {
                     former.found.push((pod, text));
@@ -59,6 +62,7 @@ impl FormerManifests {
                 None => {}
             }
         }
+
         let installed = node.root.versions(node.is_live).context("reading the node's versions")?;
         let wanted = node.host.kubernetes.as_ref().unwrap_or(&node.platform.cluster.kubernetes);
         former.needs_downgrade = !former.found.is_empty()

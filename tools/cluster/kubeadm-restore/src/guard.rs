@@ -98,10 +98,12 @@ pub(crate) fn check(
     if restore.is_refused {
         findings.push(fail(HEALTHY));
     }
+
     findings.extend(check_cluster(node, backup)?);
     findings.extend(
         former.missing.iter().map(|pod| Finding { file: Some(pod.manifest_path()), ..fail(NO_FORMER) }),
     );
+
     if node.has_static_pods() {
         let data_dir = node.etcd.as_ref().and_then(|etcd| etcd.flag_file("--data-dir"));
         if data_dir.is_none() || node.api_server.is_none() {
@@ -112,6 +114,7 @@ pub(crate) fn check(
     } else if !node.root.is_reset().context("looking at /etc/kubernetes")? {
         findings.push(fail(LEFTOVERS));
     }
+
     if let Some(metadata) = backup.metadata() {
         findings.extend(check_versions(node, metadata));
         findings.extend(check_encryption(node, metadata));
@@ -133,9 +136,11 @@ fn check_cluster(node: &Node, backup: &Backup) -> cli::Result<Option<Finding>> {
             ..fail(OTHER_CLUSTER)
         }));
     }
+
     if !node.has_static_pods() || identity.ca_pins.is_empty() {
         return Ok(Some(fail(NO_KEYS)));
     }
+
     // Every namespace has the CA's PEM text in a ConfigMap. The last full line is part of the signature.
     let pem = node.read(&node.pki_path("ca.crt"))?.unwrap_or_default();
     let mut lines = pem.rsplit(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
@@ -159,11 +164,13 @@ fn check_expiry(node: &Node) -> cli::Result<Vec<Finding>> {
                     certificates = chain;
                 }
             }
+
             if certificates.first().is_some_and(|leaf| leaf.not_after <= SystemTime::now()) {
                 findings.push(Finding { file: Some(path), ..EXPIRED.finding(&node.host.name, Status::Fail) });
             }
         }
     }
+
     Ok(findings)
 }
 

@@ -47,6 +47,7 @@ impl MountedImage {
                 .map_err(|error| Error::unavailable(format!("pulling {image}"), error.to_string()))?;
             stored_names = ctr(&["list", "--quiet"], deadline)?;
         }
+
         let mounted = Self { name: image.to_owned(), mount_point: mount_point.to_owned() };
         // A killed run leaves its mount behind.
         mounted.unmount();

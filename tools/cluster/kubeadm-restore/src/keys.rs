@@ -68,6 +68,7 @@ pub(crate) fn files_to_restore(node: &Node, archive: &Archive) -> cli::Result<Ve
             restored.push(NodeFile { path, ..file.clone() });
         }
     }
+
     if let (None, Some(path)) = (&metadata.encryption_config, encryption_path) {
         let content =
             with_identity_provider(&String::from_utf8_lossy(&node.read(&path)?.unwrap_or_default()));
@@ -107,6 +108,7 @@ pub(crate) fn missing_certificates(
             }
         }
     }
+
     Ok(missing)
 }
 
@@ -127,6 +129,7 @@ pub(crate) fn issue_certificate(
     for ending in ["crt", "key"] {
         node.remove(&format!("{path}.{ending}"))?;
     }
+
     let args = ["init", "phase", "certs", phase, "--config", &config_path];
     let invocation = node.kubeadm(kubeadm, &args, deadline.saturating_duration_since(Instant::now()));
     invocation.run().map(drop).context(format!("running {}", invocation.command_line()))
@@ -187,6 +190,7 @@ fn with_identity_provider(config: &str) -> Option<String> {
             has_changed = true;
         }
     }
+
     let comments: String = config.split_inclusive('\n').take_while(|line| line.starts_with('#')).collect();
     // The API server reads a file that starts with a brace as JSON, and any other as YAML, of which JSON is a part.
     if has_changed { Some(format!("{comments}{document:#}\n")) } else { None }

@@ -208,6 +208,7 @@ impl RestoreArgs {
                 return Err(error.hint("use cluster-restore, or give --members"));
             }
         };
+
         if !reports.iter().any(|report| report.name == node.host.name) {
             return Err(Error::invalid(context, format!("{} is not among them", node.host.name)));
         }
@@ -244,11 +245,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Apply { options, until, etcdutl, kubeadm, timeout } => {
             let (mut node, backup) = options.node.open()?;
             let restore = options.agree(&node, &backup)?;
+
             // A killed run may have left one behind that holds the lock and waits for the other members. They
             // start only when this host has confirmed the earlier phases.
             if Run::resume(&node, &backup, &restore, &FormerManifests::default())?.has_passed(*until) {
                 return Ok(Answer::Yes);
             }
+
             let _lock = node.lock(Instant::now() + **timeout)?;
             node.create_private_dir(STATE_DIR)?;
             let former = FormerManifests::adopt(&mut node, &backup)?;

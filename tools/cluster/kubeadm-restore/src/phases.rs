@@ -64,15 +64,18 @@ impl<'a> Run<'a> {
             cli::warn("this backup has just been restored; --force restores it again");
             return Ok(Answer::Yes);
         }
+
         if self.check(out)? == Answer::No {
             return Ok(Answer::No);
         }
+
         let mut paths = vec![STATE_PATH.to_owned()];
         if self.phase < Some(Phase::Replaced) {
             paths.push(self.data_dir()?.member_path());
             paths.extend(self.files_to_restore()?.into_iter().map(|file| file.path));
             paths.extend(self.former.found.iter().map(|(pod, _)| pod.manifest_path()));
         }
+
         if let Some(archive) = &self.backup.archive {
             let missing = keys::missing_certificates(self.node, archive)?;
             paths.extend(missing.iter().flat_map(|(path, _)| [format!("{path}.crt"), format!("{path}.key")]));
@@ -81,9 +84,11 @@ impl<'a> Run<'a> {
                     .map(|_| StaticPod::ApiServer.manifest_path()),
             );
         }
+
         for path in &paths {
             out.emit(&self.change(path))?;
         }
+
         self.explain_versions(out)?;
         Ok(Answer::No)
     }
@@ -94,6 +99,7 @@ impl<'a> Run<'a> {
             let why = format!("the kubelets and the other packages have to go back to {wanted} too");
             return out.emit(&NextStep { why, ..self.join_later() });
         }
+
         let saved =
             self.backup.metadata().and_then(|metadata| former::tag(metadata.api_server_image.as_deref()?));
         let running = self.node.api_server.as_ref().and_then(|api| former::tag(api.image()?));
@@ -118,6 +124,7 @@ impl<'a> Run<'a> {
             StepReporter::new(out).failed("check", "guard")?;
             return Ok(Answer::No);
         }
+
         let data = self.data_dir()?;
         let mut steps = StepReporter::new(out);
         if self.phase.is_none() || (self.phase < Some(Phase::Stopped) && !data.is_staged()) {
@@ -131,6 +138,7 @@ impl<'a> Run<'a> {
             self.reach(Phase::Stopped)?;
             steps.done("stop")?;
         }
+
         if until >= Phase::Started && self.phase < Some(Phase::Replaced) {
             self.replace(&data, tools.deadline, steps.out)?;
             self.reach(Phase::Replaced)?;
@@ -141,6 +149,7 @@ impl<'a> Run<'a> {
             self.reach(Phase::Started)?;
             steps.done("start")?;
         }
+
         if until == Phase::Finished && self.phase < Some(Phase::Finished) {
             self.finish(tools.deadline, steps.out)?;
             self.reach(Phase::Finished)?;
@@ -208,6 +217,7 @@ impl<'a> Run<'a> {
         let mut files = self.files_to_restore()?;
         files.retain(|file| keys::is_ca_file(&file.path) || !self.node.root.path(&file.path).exists());
         self.restore_files(&files, out)?;
+
         for (path, phase) in keys::missing_certificates(self.node, archive)? {
             let change = self.change(&format!("{path}.crt"));
             keys::issue_certificate(self.node, archive, (&path, phase), tools.kubeadm, tools.deadline)?;
@@ -255,6 +265,7 @@ impl<'a> Run<'a> {
             node.pods().request_start(StaticPod::Etcd).context(context)?;
             poll(deadline, || self.check_cluster())?;
         }
+
         if let Some(path) =
             self.backup.archive.as_ref().and_then(|archive| keys::missing_encryption_flag(node, archive))
         {
@@ -274,6 +285,7 @@ impl<'a> Run<'a> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let client = survey::local_client(self.node)?;
         client.check_quorum(deadline).unavailable(context)?;
+
         let members = client.members(deadline).unavailable(context)?;
         let actual: BTreeSet<_> =
             members.list.iter().flat_map(|member| &member.peer_urls).map(String::as_str).collect();
@@ -285,6 +297,7 @@ impl<'a> Run<'a> {
                 format!("it has the members {}", Vec::from_iter(actual).join(", ")),
             ));
         }
+
         let revision = client.status(deadline).unavailable(context)?.revision;
         if revision < self.backup.revision + self.restore.revision_bump(self.backup.revision) {
             return Err(Error::invalid(context, format!("its revision, {revision}, was not raised")));
@@ -295,6 +308,7 @@ impl<'a> Run<'a> {
                 error.hint("compact and defragment, run `etcdctl alarm disarm`, and continue the restore")
             );
         }
+
         Ok(())
     }
 
@@ -307,9 +321,11 @@ impl<'a> Run<'a> {
         if !self.node.is_live {
             return Ok(());
         }
+
         let context = "waiting for the API at the cluster's address";
         let config = kubernetes::Config::load(&self.node.root.path(kubeadm::ADMIN_CONF)).context(context)?;
         let client = kubernetes::Client::new(&config).context(context)?;
+
         // The list decrypts Secrets, and so proves the keys.
         let path = "/api/v1/secrets?limit=100";
         poll(deadline, || {

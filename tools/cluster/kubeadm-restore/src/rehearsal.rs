@@ -75,6 +75,7 @@ pub(crate) fn run(node: &Node, backup: &Backup, deadline: Instant, out: &mut Out
         Error::invalid("testing the backup", "a plain snapshot has no keys")
             .hint("choose a backup of `etcd-check backup`")
     })?;
+
     // A killed run leaves the directory behind.
     fs::remove_dir_all(SCRATCH_DIR).ok();
     node.create_private_dir(SCRATCH_DIR)?;
@@ -98,11 +99,13 @@ fn rehearse(
             deadline,
         )
     };
+
     let etcd_image = mount(&archive.metadata.etcd_image, "etcd")?;
     let api_image = mount(&archive.metadata.api_server_image, "kube-apiserver")?;
     let snapshot = scratch("etcd.db");
     let copy = || io::copy(&mut backup.snapshot()?, &mut File::create(&snapshot)?);
     copy().context(format!("writing {snapshot}"))?;
+
     let words = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>();
     let restore = words(&["snapshot", "restore", &snapshot, "--data-dir", &scratch("etcd")]);
     run_program(&etcd_image.program(&image::ETCDUTL)?, &restore, deadline)?;
@@ -117,6 +120,7 @@ fn rehearse(
         // The cluster's own etcd may share the disk.
         "--unsafe-no-fsync".into(),
     ];
+
     let mut etcd = Server::start(&etcd_image.program(&["etcd"])?, &etcd_args, "etcd")?;
     let mut api = Server::start(
         &api_image.program(&["kube-apiserver"])?,
@@ -129,9 +133,11 @@ fn rehearse(
             None => count_secrets().map(Ok),
         }
     });
+
     if let Some(reason) = process::requested_reason() {
         return Err(Error::unavailable("testing the backup", reason));
     }
+
     let (status, why, current) = match count.unwrap_or_else(|error| Err(error.to_string())) {
         Ok(0) => (
             Status::Warn,
@@ -147,6 +153,7 @@ fn rehearse(
             return Ok(SECRETS.finding(&archive.metadata.created_at, Status::Fail).with_current(reason));
         }
     };
+
     Ok(Finding {
         why: why.into(),
         fix: None,
@@ -164,10 +171,12 @@ fn api_server_args(node: &Node, archive: &Archive) -> cli::Result<Vec<String>> {
     };
     let key = extract(&format!("{}/sa.key", archive.metadata.certificates_dir), "sa.key")?;
     node.write(&scratch("tokens"), format!("{TOKEN},test,test,system:masters\n").as_bytes(), 0o600)?;
+
     let kubeconfig = json!({"current-context": "a", "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
         "clusters": [{"name": "a", "cluster": {"server": "https://127.0.0.1:6443", "certificate-authority": scratch("apiserver.crt")}}],
         "users": [{"name": "a", "user": {"token": TOKEN}}]});
     node.write(&scratch("kubeconfig"), kubeconfig.to_string().as_bytes(), 0o600)?;
+
     let mut args = vec![
         format!("--etcd-servers={ETCD_URL}"),
         // The backup's own certificate may have expired.
@@ -180,6 +189,7 @@ fn api_server_args(node: &Node, archive: &Archive) -> cli::Result<Vec<String>> {
         "--advertise-address=192.0.2.1".into(),
         "--endpoint-reconciler-type=none".into(),
     ];
+
     let network = &node.platform.network;
     args.extend(network.service_cidr.map(|cidr| format!("--service-cluster-ip-range={cidr}")));
     args.extend(
@@ -190,6 +200,7 @@ fn api_server_args(node: &Node, archive: &Archive) -> cli::Result<Vec<String>> {
             .get("etcd-prefix")
             .map(|prefix| format!("--etcd-prefix={prefix}")),
     );
+
     if let Some(path) = &archive.metadata.encryption_config {
         args.push(format!("{}={}", kubeadm::backup::ENCRYPTION_FLAG, extract(path, "encryption.yaml")?));
     }

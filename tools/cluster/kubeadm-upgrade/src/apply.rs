@@ -35,6 +35,7 @@ pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::
     if !node.has_joined()? {
         return Ok(Answer::Yes);
     }
+
     let deadline = Instant::now() + timeout;
     let _lock = node.node.lock(deadline)?;
     let state = node.state()?;
@@ -44,6 +45,7 @@ pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::
     if findings.is_empty() && !work.is_due(args.stop_after) {
         return Ok(Answer::Yes);
     }
+
     let mut upgrade = Upgrade {
         node: &node,
         args,
@@ -57,6 +59,7 @@ pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::
     if findings.is_empty() {
         findings = upgrade.check()?;
     }
+
     if upgrade.refuses(&findings)? { Ok(Answer::No) } else { upgrade.run_stages() }
 }
 
@@ -82,6 +85,7 @@ impl Upgrade<'_> {
                 unknown.current.as_ref().unwrap_or(&unknown.why),
             ));
         }
+
         match self.work.kubeadm_stage.filter(|stage| *stage <= self.args.stop_after) {
             Some(Stage::ControlPlane) if self.work.phase == Phase::NotStarted => {
                 let cluster = self.node.api()?.cluster().context("reading the cluster's versions")?;
@@ -92,6 +96,7 @@ impl Upgrade<'_> {
             Some(Stage::Node) => findings.extend(self.check_api_servers()?),
             _ => {}
         }
+
         Ok(findings)
     }
 
@@ -116,6 +121,7 @@ impl Upgrade<'_> {
         if self.work.needs_preparation {
             self.step("prepare", |upgrade| upgrade.prepare().map(|()| upgrade.pull_images()))?;
         }
+
         if self.work.kubeadm_stage.is_some_and(|stage| stage <= self.args.stop_after) {
             let findings = self.upgrade_with_kubeadm();
             if findings.is_err() {
@@ -126,6 +132,7 @@ impl Upgrade<'_> {
             }
             self.steps.done("kubeadm-upgrade")?;
         }
+
         if self.work.needs_restart && self.args.stop_after == Stage::Node {
             let is_replaced =
                 self.state.kubelet.versions().any(|version| *version != self.node.target.kubernetes);
@@ -135,12 +142,14 @@ impl Upgrade<'_> {
             {
                 return Ok(Answer::No);
             }
+
             self.record(|progress| progress.phase = Phase::Restarting)?;
             if self.work.containerd.is_some() || self.state.containerd.installed.is_some() {
                 self.step("containerd", Self::upgrade_containerd)?;
             }
             self.step("kubelet", Self::upgrade_kubelet)?;
         }
+
         Ok(Answer::Yes)
     }
 
@@ -180,6 +189,7 @@ impl Upgrade<'_> {
             self.progress.held_packages = manager.held_packages().context(PACKAGES)?;
             self.progress.earlier_backups = node.list(TMP_DIR);
         }
+
         // For dnf, repo-setup's exclusions keep a general upgrade from installing the repository's kubelet.
         if manager.is_apt() {
             let containerd = if needs_docker { manager.installed_containerd() } else { None };
@@ -191,6 +201,7 @@ impl Upgrade<'_> {
                 }
             }
         }
+
         self.progress.kubernetes = node.target.kubernetes.to_string();
         self.progress.containerd = self.work.containerd.as_ref().map(versions::as_written);
         self.progress.phase = self.work.phase;
@@ -198,21 +209,25 @@ impl Upgrade<'_> {
         if self.progress.is_installing {
             manager.recover().context(PACKAGES)?;
         }
+
         manager.hold(&self.progress.temporary_holds).context(PACKAGES)?;
         self.switch_repository("kubernetes")?;
         if needs_docker {
             self.switch_repository("docker")?;
         }
+
         // A repository that has nothing to do with the upgrade may be broken.
         if let Some(problem) = manager.refresh().unwrap_or_else(|error| Some(error.message)) {
             cli::warn(problem);
         }
+
         let containerd =
             self.work.containerd.as_ref().map(|wanted| find_containerd(&manager, wanted)).transpose()?;
         self.install_kubernetes(&["kubeadm"])?;
         if !self.work.needs_restart {
             return self.finish();
         }
+
         let mut packages = self.outdated_packages(&["kubelet", "kubectl"])?;
         packages.extend(containerd);
         self.transact(|manager| manager.download(&packages).context(PACKAGES))?;
@@ -238,6 +253,7 @@ impl Upgrade<'_> {
         args.extend(self.args.repositories.to_args());
         let output = self.node.run_command("repo-setup", &args)?;
         self.pass_on_changes(&output)?;
+
         let context = format!("switching the repository of {repository}");
         match output.exit {
             ProcessExit::Code(0) => Ok(()),
@@ -265,8 +281,10 @@ impl Upgrade<'_> {
         if self.progress.is_installing {
             manager.recover().context(PACKAGES)?;
         }
+
         self.record(|progress| progress.is_installing = true)?;
         let result = transaction(&manager);
+
         // Docker's package may have replaced the distribution's.
         let containerd = manager.installed_containerd().unwrap_or("containerd");
         for name in self.progress.held_packages.iter_mut().chain(&mut self.progress.temporary_holds) {
@@ -274,6 +292,7 @@ impl Upgrade<'_> {
                 containerd.clone_into(name);
             }
         }
+
         let held = manager.held_packages().context(PACKAGES)?;
         let wanted = self.progress.held_packages.iter().chain(&self.progress.temporary_holds);
         let restored = manager.hold(&wanted.filter(|name| !held.contains(name)).cloned().collect::<Vec<_>>());
@@ -281,6 +300,7 @@ impl Upgrade<'_> {
             // The repository or the package lists may have changed since the preparation.
             self.record(|progress| progress.is_prepared = false)?;
         }
+
         result.and(restored.context(PACKAGES))?;
         self.record(|progress| progress.is_installing = false)
     }
@@ -334,6 +354,7 @@ impl Upgrade<'_> {
             if phase == Phase::KubeadmRunning {
                 self.kubeadm().repair()?;
             }
+
             let cluster = poll(self.restart_deadline(), || {
                 node.api()?.cluster().context("reading the cluster's versions")
             })?;
@@ -342,6 +363,7 @@ impl Upgrade<'_> {
             self.progress.is_first |= !is_begun;
             known_cluster = Some(cluster);
         }
+
         self.record(|progress| progress.phase = Phase::KubeadmRunning)?;
         match self.kubeadm().upgrade(self.args, known_cluster.as_ref())? {
             Ok(()) => {}
@@ -360,6 +382,7 @@ impl Upgrade<'_> {
                 });
             }
         }
+
         if node.has_pause_flag() && versions::minor(&node.target.kubernetes) >= REMOVES_PAUSE_FLAG {
             let why = format!("kubeadm has left {PAUSE_FLAG}, with which the new kubelet does not start");
             let finding = refusal(&node.host.name, "kubelet-flags", why, "remove the flag from the file");
@@ -368,6 +391,7 @@ impl Upgrade<'_> {
         if self.state.is_control_plane {
             self.verify_control_plane()?;
         }
+
         node.root.record_upgrade(&node.target.kubernetes.to_string()).context("recording the settings")?;
         self.kubeadm().remove_copies()?;
         self.record(|progress| progress.phase = Phase::KubeadmFinished)?;
@@ -378,6 +402,7 @@ impl Upgrade<'_> {
     /// changes. After the last control plane, kube-proxy must have that version too.
     fn verify_control_plane(&mut self) -> cli::Result<()> {
         const CONTEXT: &str = "verifying the control plane";
+
         let node = self.node;
         let wanted = &self.node.target.kubernetes;
         let state = node.state()?;
@@ -385,6 +410,7 @@ impl Upgrade<'_> {
             let error = Error::invalid(CONTEXT, format!("kubeadm has left {} at {version}", pod.name()));
             return Err(error.hint("check for a patch that sets the image, and for --skip-phases"));
         }
+
         self.kubeadm().wait_for_pods()?;
         let manifest = node.pods().manifest(StaticPod::ApiServer).context(CONTEXT)?;
         let own_server =
@@ -397,6 +423,7 @@ impl Upgrade<'_> {
                 }
                 _ => api.cluster().context(CONTEXT),
             })?;
+
         let has_own_proxy = cluster.config["proxy"]["disabled"] == true
             || !node.platform.cluster.kube_proxy
             || kubeadm_run::is_skipped(self.args, Addon::KubeProxy);
@@ -406,6 +433,7 @@ impl Upgrade<'_> {
         {
             return Err(Error::unavailable(CONTEXT, format!("kubeadm has left kube-proxy at {proxy}")));
         }
+
         let etcd =
             self.state.etcd.as_ref().zip(state.etcd.as_ref()).map(|(from, to)| (StaticPod::Etcd, from, to));
         let pods =
@@ -422,6 +450,7 @@ impl Upgrade<'_> {
     /// each server that answers.
     fn check_api_servers(&self) -> cli::Result<Option<Finding>> {
         const CONTEXT: &str = "reading the versions of the API servers";
+
         let node = self.node;
         let api = self.node.api()?;
         let mut servers = VersionsByNode::new();
@@ -438,6 +467,7 @@ impl Upgrade<'_> {
                 }
             }
         }
+
         if servers.is_empty() {
             servers.extend(
                 api.server_version(None).context(CONTEXT)?.map(|version| ("the cluster".to_owned(), version)),
@@ -450,6 +480,7 @@ impl Upgrade<'_> {
     /// Kubernetes may bring a new pause image.
     fn upgrade_containerd(&mut self) -> cli::Result<()> {
         const CONTEXT: &str = "upgrading containerd";
+
         let node = self.node;
         let wanted = self.work.containerd.clone();
         if let Some(wanted) = &wanted {
@@ -469,12 +500,14 @@ impl Upgrade<'_> {
             self.require_installed("containerd", |version| !versions::is_older(version, wanted))?;
             node.programs.systemctl(&["daemon-reload"])?;
         }
+
         let mut args: Vec<OsString> = vec!["apply".into()];
         if node.is_live {
             args.push("--restart".into());
         } else if let Some(version) = node.installed_version("containerd") {
             args.push(format!("--containerd-version={version}").into());
         }
+
         let output = node.run_command("runtime-config", &args)?;
         self.pass_on_changes(&output)?;
         let has_failed = installation::records::<Step>(&output, "step").iter().any(|step| !step.ok);
@@ -488,12 +521,14 @@ impl Upgrade<'_> {
                 );
             }
         }
+
         let Some(wanted) = wanted else { return Ok(()) };
         let new_version =
             || node.daemon("containerd").running.filter(|version| !versions::is_older(version, &wanted));
         if new_version().is_none() {
             node.programs.systemctl(&["restart", "containerd"])?;
         }
+
         // A package that replaces another one, and every rpm, leaves its unit disabled.
         node.programs.systemctl(&["-q", "enable", "containerd"])?;
         let running = poll(self.restart_deadline(), || {
@@ -512,11 +547,13 @@ impl Upgrade<'_> {
 
     fn upgrade_kubelet(&mut self) -> cli::Result<()> {
         const CONTEXT: &str = "waiting for the kubelet";
+
         let node = self.node;
         let wanted = &self.node.target.kubernetes;
         let name = node.name()?;
         let api = node.api()?;
         self.install_kubernetes(&["kubelet", "kubectl"])?;
+
         let before = api.node_report(&name).ok();
         node.programs.systemctl(&["daemon-reload"])?;
         node.programs.systemctl(&["restart", "kubelet"])?;

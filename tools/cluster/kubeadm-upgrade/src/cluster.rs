@@ -108,10 +108,12 @@ impl Api {
             })
             .collect()
         };
+
         let nodes: Vec<kubernetes::Node> = self.client.list("/api/v1/nodes", "", deadline())?;
         let kubelets = nodes.into_iter().filter_map(|node| {
             Some((node.metadata.name, versions::find_in(&node.status.node_info.kubelet_version)?))
         });
+
         Ok(Cluster {
             config: self.cluster_config()?,
             api_servers: versions_of("kube-apiserver"),

@@ -68,6 +68,7 @@ impl Comparison<'_> {
             rendered: BTreeMap::new(),
             is_same_version: kubeadm.as_ref().map(series) == api_server.map(|(_, version)| series(version)),
         };
+
         let renderer = self.render(&mut rewrite).unwrap_or_else(|error| {
             cli::warn(format!("comparing with the known defaults of kubeadm only: {error}"));
             None
@@ -78,6 +79,7 @@ impl Comparison<'_> {
             let edits = edits.context("comparing the settings")?.into_iter();
             findings.extend(edits.map(|(source, edit)| self.file_finding(source, edit)));
         }
+
         if self.state.is_control_plane {
             let api = node.api()?;
             let unwanted = unwanted_addons(node, &api, self.cluster)?;
@@ -88,6 +90,7 @@ impl Comparison<'_> {
                 }
             }
         }
+
         Ok(findings)
     }
 
@@ -97,6 +100,7 @@ impl Comparison<'_> {
         if !self.node.is_live || !(self.state.is_control_plane || is_kubelet_patched) {
             return Ok(None);
         }
+
         let renderer = Renderer::new(self.node, self.args, self.cluster)?;
         if self.state.is_control_plane {
             for (pod, manifest) in renderer.manifests()? {
@@ -107,6 +111,7 @@ impl Comparison<'_> {
         if is_kubelet_patched {
             rewrite.rendered.insert(Source::KubeletConfig, renderer.kubelet_config(self.kubelet)?);
         }
+
         Ok(Some(renderer))
     }
 
@@ -158,6 +163,7 @@ impl Comparison<'_> {
                 ],
             };
         }
+
         let fix = format!(
             "undo it{}; or set {}.disabled in an extra ClusterConfiguration, roll that out, and upgrade {} yourself",
             if addon == Addon::CoreDns {
@@ -168,6 +174,7 @@ impl Comparison<'_> {
             addon.section(),
             addon.name(),
         );
+
         let mut findings = Vec::new();
         for (kind, name, rendered) in objects {
             let Some(object) = api.find::<Value>(&object_path(kind, name)).context(READING_ADDONS)? else {
@@ -178,6 +185,7 @@ impl Comparison<'_> {
                 findings.push(self.finding(&format!("{}/{name}", kind.to_lowercase()), edit, &fix));
             }
         }
+
         Ok(findings)
     }
 
@@ -190,6 +198,7 @@ impl Comparison<'_> {
             (Some(_), false) => format!("{name} in {place} is not kubeadm's default, and may be dropped"),
             (None, false) => format!("{name} is missing in {place}, and kubeadm will add it"),
         };
+
         let host = &self.node.host.name;
         let finding = if is_certain { refusal(host, CHECK, why, fix) } else { warning(host, CHECK, why) };
         Finding { current: value, ..finding }

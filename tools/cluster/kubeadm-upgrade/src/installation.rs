@@ -105,12 +105,15 @@ impl Installation {
             let version = manifest.and_then(|manifest| versions::from_image(manifest.image()?));
             static_pods.extend(version.map(|version| (pod, version)));
         }
+
         let etcd =
             static_pods.first().filter(|(pod, _)| *pod == StaticPod::Etcd).map(|(_, etcd)| etcd.clone());
         static_pods.retain(|(pod, _)| *pod != StaticPod::Etcd);
+
         let kubelet = self.daemon("kubelet");
         let wanted = &self.target.kubernetes;
         let server_version = || self.api().ok()?.server_version(None).ok().flatten();
+
         Ok(NodeState {
             is_going_back: kubelet.versions().any(|version| version > wanted)
                 && server_version().as_ref() == Some(wanted),

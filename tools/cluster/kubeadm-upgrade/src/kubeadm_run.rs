@@ -56,6 +56,7 @@ pub(crate) fn patches_directory(node: &Installation, args: &UpgradeArgs) -> cli:
     if let Some(directory) = args.patches.clone().or_else(|| flag_value(&args.words, "--patches")) {
         return Ok(Some(directory));
     }
+
     let mut directory = None;
     for file in &args.extra {
         for document in file.parse_document(yaml::parse_all)? {
@@ -63,6 +64,7 @@ pub(crate) fn patches_directory(node: &Installation, args: &UpgradeArgs) -> cli:
                 document.value.to_json()["patches"]["directory"].as_str().map(str::to_owned).or(directory);
         }
     }
+
     let recorded = node.root.recorded_patches().context("reading the node's settings")?;
     Ok(directory.filter(|directory| {
         recorded.map_or_else(|| node.root.path(directory).is_dir(), |names| !names.is_empty())
@@ -101,6 +103,7 @@ fn arguments(first: Option<&Version>, patches: Option<String>, words: &[String])
         }
         None => args.push("node".into()),
     }
+
     args.extend(patches.map(|directory| format!("--patches={directory}")));
     let is_accepted = |word: &&String| {
         first.is_some() || !APPLY_ONLY_FLAGS.contains(&word.split('=').next().unwrap_or(word))
@@ -158,6 +161,7 @@ impl Kubeadm<'_> {
                 cli::verbose(format!("{} is not kubeadm's, so its phase is skipped", addon.name()));
                 skipped.push(format!("addon/{}", addon.name()));
             }
+
             if let Some(manifests) = is_plain.then(|| self.manifests_for_one_restart(args, cluster)).flatten()
             {
                 let mut preflight = arguments(first, None, &words);
@@ -171,11 +175,14 @@ impl Kubeadm<'_> {
                 restart::replace_pods(node, &manifests, self.deadline)?;
                 skipped.extend(["preflight", "control-plane"].map(str::to_owned));
             }
+
             self.wait_for_mirror_pod(cluster)?;
         }
+
         if versions::minor(wanted) < HAS_PHASES {
             skipped.retain(|phase| !phase.starts_with("addon"));
         }
+
         self.restore_socket_flag()?;
         let mut patches = patches_directory(node, args)?;
         if !skipped.is_empty() && has_only_general_flags(&words) && versions::minor(wanted) >= HAS_PHASES {
@@ -190,6 +197,7 @@ impl Kubeadm<'_> {
         } else if !skipped.is_empty() {
             words.push(format!("--skip-phases={}", skipped.join(",")));
         }
+
         let result = self.run(&arguments(first, patches, &words), &variables);
         node.remove(CONFIG_PATH)?;
         result
@@ -211,6 +219,7 @@ impl Kubeadm<'_> {
         {
             return None;
         }
+
         let manifests = Renderer::new(node, args, &cluster.config).and_then(|renderer| renderer.manifests());
         let manifests =
             manifests.and_then(|manifests| restart::check_etcd(node, &manifests).map(|()| manifests));
@@ -229,9 +238,11 @@ impl Kubeadm<'_> {
     /// node's former pod, it would do so too early.
     fn wait_for_mirror_pod(&self, cluster: &Cluster) -> cli::Result<()> {
         const CONTEXT: &str = "waiting for the API server's pod";
+
         if !self.node.is_live || cluster.api_servers.len() < 2 || !self.has_new_api_server() {
             return Ok(());
         }
+
         let api = self.node.api()?;
         let name = self.node.name()?;
         poll(self.pod_deadline(), || match api.cluster().context(CONTEXT)?.api_servers.get(&name) {
@@ -249,6 +260,7 @@ impl Kubeadm<'_> {
         {
             return Ok(());
         }
+
         let flags = node.text(KUBEADM_FLAGS);
         if !flags.contains(SOCKET_FLAG) {
             let flags = flags.replacen("=\"", &format!("=\"{SOCKET_FLAG}={} ", render::cri_socket(node)), 1);
@@ -263,6 +275,7 @@ impl Kubeadm<'_> {
         let stop = StopSignal::on_signals().unavailable("catching signals")?;
         let mut attempt = 1;
         let deadline = self.pod_deadline();
+
         loop {
             match self.invocation(args)?.run_with_env(variables) {
                 Err(failure) if attempt < MAX_ATTEMPTS && is_transient(&failure) && !stop.is_requested() => {
@@ -290,6 +303,7 @@ impl Kubeadm<'_> {
         for pod in StaticPod::ALL.into_iter().filter(|pod| !installed.contains(pod)) {
             self.restore_manifest(pod)?;
         }
+
         self.renew_half_renewed_certificates()?;
         for pod in self.running_pods()? {
             match pods.wait_until_ready(pod, self.pod_deadline()) {
@@ -305,6 +319,7 @@ impl Kubeadm<'_> {
                 result => result.context("waiting for the control plane")?,
             }
         }
+
         self.remove_copies()
     }
 
@@ -353,6 +368,7 @@ impl Kubeadm<'_> {
                 invocation.run().context(format!("running {}", invocation.command_line()))?;
             }
         }
+
         Ok(())
     }
 

@@ -170,11 +170,13 @@ fn check_skew(args: &NodeArgs, selector: Option<&Selector>, out: &mut Out) -> cl
         let reason = format!("{} is not a running control plane", node.host.name);
         return Err(Error::invalid("checking the cluster", reason).hint("run this on a control plane"));
     }
+
     let cluster = node.api()?.cluster().context("reading the cluster's versions")?;
     let entries: Vec<_> = node.platform.host_entries().collect();
     for term in selector.iter().flat_map(|selector| selector.unmatched_terms(&entries)) {
         cli::warn_with_hint(term.message, term.hint);
     }
+
     let entries = entries.into_iter().filter(|entry| selector.is_none_or(|s| s.matches(entry)));
     let selected: Vec<_> = entries.map(|entry| entry.name).collect();
     out.emit_findings(skew::check_cluster(&node.platform, &selected, &cluster))
@@ -185,6 +187,7 @@ fn plan(args: &UpgradeArgs, out: &mut Out) -> cli::Result {
     if !node.has_joined()? {
         return Ok(Answer::Yes);
     }
+
     let state = node.state()?;
     let progress = Progress::load(&node.root)?;
     let work = Work::new(&state, &node.target, progress.as_ref());
@@ -201,6 +204,7 @@ fn plan(args: &UpgradeArgs, out: &mut Out) -> cli::Result {
             findings.push(warning(&node.host.name, "unfinished-upgrade", reason));
         }
     }
+
     let answer = out.emit_findings(findings)?;
     Ok(if is_due { Answer::No } else { answer })
 }

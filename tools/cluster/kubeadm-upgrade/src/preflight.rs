@@ -59,6 +59,7 @@ pub(crate) fn check(
     if work.phase != Phase::NotStarted {
         return Ok(findings);
     }
+
     let host = &node.host.name;
     let wanted = &node.target.kubernetes;
     if work.kubeadm_stage.is_some() {
@@ -67,6 +68,7 @@ pub(crate) fn check(
         findings.extend(check_disk_space(node));
         findings.extend(check_configuration(node, args, state, progress)?);
     }
+
     if let Some((current, wanted)) = state.containerd.in_effect().zip(work.containerd.as_ref()) {
         findings.extend(check_containerd_path(host, current, wanted));
         findings.extend(check_containerd_config(node, wanted)?);
@@ -88,6 +90,7 @@ fn check_patches(node: &Installation, args: &UpgradeArgs) -> cli::Result<Option<
         }
         _ => return Ok(None),
     };
+
     let fix = "name the directory with the patches in --patches, or give the same --extra as when the node was set up";
     let want = Some(recorded.join(", ")).filter(|names| !names.is_empty());
     Ok(Some(Finding { want, ..refusal(&node.host.name, "patches", why, fix) }))
@@ -107,6 +110,7 @@ fn kubelet_flag_files(node: &Installation) -> Vec<(String, String)> {
             names.map(|name| format!("{drop_ins}/{name}")).chain([format!("{units}/kubelet.service")]),
         );
     }
+
     paths.iter().map(|path| (path.clone(), node.text(path))).collect()
 }
 
@@ -129,6 +133,7 @@ fn check_kubelet_flags(host: &str, files: &[(String, String)], wanted: &Version)
             }
         }
     }
+
     findings
 }
 
@@ -153,6 +158,7 @@ fn check_configuration(
             return Ok(vec![Finding { status: Status::Unknown, ..finding.with_current(error) }]);
         }
     };
+
     let has_passed =
         progress.and_then(|progress| progress.checked_files.as_ref()) == Some(&edits::digest(node, args)?);
     let mut findings =
@@ -164,6 +170,7 @@ fn check_configuration(
 fn check_cgroup(node: &Installation, cluster_kubelet_config: &Value) -> Option<Finding> {
     let has = |name: &str| node.root.path("/sys/fs/cgroup").join(name).exists();
     let is_v1 = !has("cgroup.controllers") && has("memory");
+
     // A patch may set the field on this node alone.
     let own_config =
         yaml::parse(&node.text("/var/lib/kubelet/config.yaml")).map(|config| config.value.to_json());
@@ -173,6 +180,7 @@ fn check_cgroup(node: &Installation, cluster_kubelet_config: &Value) -> Option<F
         || kubelet_flag_files(node)
             .iter()
             .any(|(_, text)| uncommented_lines(text).any(|line| line.contains("--fail-cgroupv1=false")));
+
     if is_v1 && !is_allowed && minor(&node.target.kubernetes) >= REJECTS_CGROUP_V1 {
         let fix = "boot with systemd.unified_cgroup_hierarchy=1; or roll out `failCgroupV1: false` first, and give kubeadm --ignore-preflight-errors=SystemVerification";
         let why = "the kubelet of 1.35 and later does not start on cgroup v1";
@@ -187,6 +195,7 @@ fn check_disk_space(node: &Installation) -> Option<Finding> {
     let needed_bytes = size_of(&node.root.path(&manifest.flag_file("--data-dir")?));
     let statistics = nix::sys::statvfs::statvfs(&node.root.path("/etc/kubernetes")).ok()?;
     let free_bytes = u128::from(statistics.blocks_available()) * u128::from(statistics.fragment_size());
+
     if free_bytes < u128::from(needed_bytes) {
         let why = "there is no room for kubeadm's copy of etcd's data in /etc/kubernetes/tmp";
         Some(
@@ -252,6 +261,7 @@ fn check_containerd_config(node: &Installation, wanted: &Version) -> cli::Result
             fix,
         )]);
     }
+
     let findings = installation::records::<Finding>(&output, "finding").into_iter();
     let failures = findings.filter(|finding| finding.status == Status::Fail && finding.check != "restart");
     let refusals = failures.map(|failure| Finding {

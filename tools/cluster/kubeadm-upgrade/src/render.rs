@@ -34,9 +34,11 @@ impl<'a> Renderer<'a> {
             "localAPIEndpoint": {"advertiseAddress": endpoint.ip(), "bindPort": endpoint.port()},
             "nodeRegistration": {"name": node.name()?, "criSocket": cri_socket(node)},
         });
+
         if let Some(directory) = kubeadm_run::patches_directory(node, args)? {
             init["patches"] = json!({"directory": directory});
         }
+
         let dry_run = DryRun::new(node, &node.programs.require("kubeadm")?)?;
         Ok(Self { node, dry_run, documents: [init, cluster.into()] })
     }
@@ -51,10 +53,12 @@ impl<'a> Renderer<'a> {
         if api_server.image().and_then(versions::from_image).as_ref() != Some(&self.node.target.kubernetes) {
             return Err(Error::invalid("rendering the manifests", "they do not have the new version"));
         }
+
         let has_etcd = self.node.etcd.is_some() && self.documents[1]["etcd"]["external"].is_null();
         if has_etcd {
             self.dry_run.render(&["etcd", "local"], &self.documents, &variables)?;
         }
+
         let pods = StaticPod::ALL.into_iter().filter(|pod| has_etcd || *pod != StaticPod::Etcd);
         pods.map(|pod| Ok((pod, self.dry_run.read(&format!("{}.yaml", pod.name()))?))).collect()
     }
@@ -107,10 +111,12 @@ pub(crate) fn proxy_variables(node: &Installation, cluster: &Value) -> Vec<(Stri
             let pod = node.root.read_yaml(&pod.manifest_path()).ok().flatten().unwrap_or_default();
             items(&pod["spec"]["containers"][0]["env"])
         });
+
     let configured = items(&cluster["apiServer"]["extraEnvs"]);
     variables.retain(|variable| {
         others.iter().all(|other| other.contains(variable)) && !configured.contains(variable)
     });
+
     let pairs =
         variables.iter().filter_map(|variable| variable["name"].as_str().zip(variable["value"].as_str()));
     let proxies = pairs.filter(|(name, _)| name.to_lowercase().ends_with("_proxy"));

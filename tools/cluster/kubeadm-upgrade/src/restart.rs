@@ -21,12 +21,14 @@ type Manifests = [(StaticPod, String)];
 /// manifest is all that a rollback needs.
 pub(crate) fn check_etcd(node: &Installation, manifests: &Manifests) -> cli::Result<()> {
     const CONTEXT: &str = "checking etcd";
+
     let Some((_, new)) = manifests.iter().find(|(pod, _)| *pod == StaticPod::Etcd) else { return Ok(()) };
     let new = yaml::parse(new).ok().map(|pod| Manifest::new(StaticPod::Etcd, pod.value.to_json()));
     let version = |manifest: Option<&Manifest>| versions::from_image(manifest?.image()?);
     if version(new.as_ref()) < version(node.etcd.as_ref()) {
         return Err(Error::invalid(CONTEXT, "it is newer than kubeadm's, and stays"));
     }
+
     let access = kubeadm::backup::etcd_access(&node.root).context(CONTEXT)?;
     let tls = etcd::Tls::from_files(access.ca.as_deref(), access.cert.as_deref().zip(access.key.as_deref()))
         .context(CONTEXT)?;
@@ -36,6 +38,7 @@ pub(crate) fn check_etcd(node: &Installation, manifests: &Manifests) -> cli::Res
     if members.voters().count() < MIN_ETCD_MEMBERS {
         return Err(Error::invalid(CONTEXT, "it has no quorum without this member"));
     }
+
     for member in members.voters() {
         connect(&member.client_urls)?.check_quorum(Instant::now() + REQUEST_TIMEOUT).context(CONTEXT)?;
     }
@@ -48,21 +51,25 @@ pub(crate) fn replace_pods(node: &Installation, manifests: &Manifests, deadline:
     let time = cli::rfc3339(SystemTime::now()).to_string().replace(['T', ':'], "-");
     let backup = format!("{TMP_DIR}/{MANIFEST_BACKUP}-{}", time.split(['.', 'Z']).next().unwrap_or_default());
     node.create_private_dir(&backup)?;
+
     let mut former = Vec::new();
     for (pod, _) in manifests {
         let manifest = pods.manifest_text(*pod).context("reading the manifests")?;
         node.write(&format!("{backup}/{}.yaml", pod.name()), manifest.as_bytes(), 0o600)?;
         former.push((*pod, manifest));
     }
+
     let all: Vec<_> = manifests.iter().map(|(pod, _)| *pod).collect();
     let result = pods
         .stop(&all, deadline.min(Instant::now() + POD_TIMEOUT))
         .and_then(|()| start(node, manifests, deadline));
+
     // No pod stays stopped, whatever has failed.
     manifests.iter().try_for_each(|(pod, _)| pods.request_start(*pod)).context("starting the static pods")?;
     let Err(PodError::NotReady(failed, _)) = result else {
         return result.context("restarting the static pods");
     };
+
     // An etcd that works may have converted its data, so it stays.
     former.retain(|(pod, _)| *pod != StaticPod::Etcd || failed == StaticPod::Etcd);
     if let Err(error) = start(node, &former, Instant::now() + POD_TIMEOUT) {
@@ -84,6 +91,7 @@ fn start(node: &Installation, manifests: &Manifests, deadline: Instant) -> Resul
             wait(*pod)?;
         }
     }
+
     for (pod, _) in manifests.iter() {
         wait(*pod)?;
     }

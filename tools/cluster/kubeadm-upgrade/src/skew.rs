@@ -28,6 +28,7 @@ pub(crate) fn check_node(host: &str, state: &NodeState, target: &Target, work: &
     {
         return vec![finding];
     }
+
     let finding = match &state.joined_with {
         Some(version) if *version != target.kubernetes && work.phase == Phase::NotStarted => {
             let why = "the node has another version, and no kubelet to upgrade";
@@ -83,12 +84,14 @@ pub(crate) fn check_cluster(platform: &Platform, selected: &[String], cluster: &
     };
     let mut findings = Vec::new();
     let mut api_servers = cluster.api_servers.clone();
+
     for (node, version) in &mut api_servers {
         if target_of(node).as_ref() == Some(&wanted) {
             findings.extend(check_path(node, "kube-apiserver", version, &wanted));
             version.clone_from(&wanted);
         }
     }
+
     if api_servers != cluster.api_servers && findings.is_empty() {
         let configured = cluster.configured_version();
         findings.extend(
@@ -98,6 +101,7 @@ pub(crate) fn check_cluster(platform: &Platform, selected: &[String], cluster: &
         findings.extend(check_etcd(cluster, &wanted));
         findings.extend(check_config(&platform.cluster.name, &cluster.config, &wanted));
     }
+
     for (node, current) in &cluster.kubelets {
         if let Some(target) = target_of(node).filter(|target| target != current) {
             let is_going_back = *current > target && cluster.api_servers.values().max() == Some(&target);
@@ -139,6 +143,7 @@ fn check_older_components(cluster: &Cluster, wanted: &Version) -> Vec<Finding> {
             findings.push(with_versions(refusal(node, "version-skew", why, fix), version, wanted));
         }
     }
+
     findings
 }
 
@@ -169,6 +174,7 @@ fn check_etcd(cluster: &Cluster, kubernetes: &Version) -> Option<Finding> {
             "upgrade etcd to {version} first: with a later patch of the running Kubernetes, or with etcd.local.imageTag in --extra, which you then take out again in a run of its own"
         )
     };
+
     let has_peers = cluster.etcd_members.len() > 1;
     let (finding, reference) = match (minor(oldest), oldest.numbers[2], minor(&wanted)) {
         (from, _, to) if to > from + 1 => (
@@ -214,6 +220,7 @@ fn check_config(cluster: &str, config: &Value, kubernetes: &Version) -> Vec<Find
         let fix = "convert it with the installed `kubeadm config migrate`, and upload it again";
         findings.push(refusal(cluster, "kubeadm-config", "kubeadm 1.37 and later cannot read v1beta3", fix));
     }
+
     if wanted_etcd(config, kubernetes).is_some_and(|etcd| series(&etcd) >= (3, 7)) {
         let names: Vec<&str> = match &config["etcd"]["local"]["extraArgs"] {
             Value::Object(flags) => flags.keys().map(String::as_str).collect(),
@@ -231,6 +238,7 @@ fn check_config(cluster: &str, config: &Value, kubernetes: &Version) -> Vec<Find
             ));
         }
     }
+
     findings
 }
 

@@ -84,6 +84,7 @@ impl Work {
             phase if !is_same_target => phase.min(Phase::KubeadmRunning),
             phase => phase,
         };
+
         let has_old_kubelet = state.kubelet.versions().any(|version| *version != target.kubernetes);
         let needs_kubeadm = phase == Phase::KubeadmRunning
             || (has_old_kubelet && phase == Phase::NotStarted)
@@ -96,10 +97,12 @@ impl Work {
                 || unfinished_containerd == Some(&versions::as_written(wanted))
         });
         let needs_restart = needs_kubeadm || containerd.is_some() || phase != Phase::NotStarted;
+
         let is_prepared = is_same_target
             && progress.is_some_and(|progress| {
                 progress.is_prepared && progress.containerd == containerd.as_ref().map(versions::as_written)
             });
+
         Self {
             phase,
             // With a record and nothing to restart, an upgrade was given up: its preparation is reverted.
@@ -140,6 +143,7 @@ impl Work {
             let pods = state.static_pods.iter();
             changes.extend(pods.filter_map(|(pod, current)| pod_change(host, *pod, current, wanted)));
         }
+
         if self.needs_restart && last_stage == Stage::Node {
             let containerd = self.containerd.as_ref();
             changes.extend(
@@ -151,6 +155,7 @@ impl Work {
             changes.extend(program_change(host, "kubelet", kubelet.or(state.kubelet.in_effect()), wanted));
             changes.extend(program_change(host, "kubectl", tools.kubectl.as_ref(), wanted));
         }
+
         if changes.is_empty() {
             changes.push(change(host, progress::PATH.into(), Action::Update, None));
         }
@@ -226,6 +231,7 @@ pub(crate) mod tests {
             due_stages(&old, &target, Some(&progress("1.34.3", Phase::NotStarted))),
             [false, true, true]
         );
+
         let finished = progress("1.34.3", Phase::KubeadmFinished);
         assert_eq!(
             due_stages(&control_plane("1.34.3", "1.33.4"), &target, Some(&finished)),

@@ -25,12 +25,14 @@ pub(crate) fn findings(plan: &NetworkPlan) -> Vec<Finding> {
             }
             NetworkKind::Nodes | NetworkKind::Bmcs => None,
         };
+
         findings.extend(violation.map(|violation| limit_finding(plan, &network.path, cidr_text, violation)));
         if network.kind == NetworkKind::Pods {
             findings.extend(check_pool_capacity(plan, network));
             findings.extend(check_encapsulation(plan, network));
         }
     }
+
     findings
 }
 
@@ -63,9 +65,11 @@ fn check_pool_capacity(plan: &NetworkPlan, network: &Network) -> Vec<Finding> {
     if let Some(limit) = block_size.and_then(|block_size| limits::check_ip_pool(cidr, block_size)) {
         return vec![limit_finding(plan, &network.path, cidr_text, limit)];
     }
+
     let node_count = plan.node_count();
     let max_pods = u64::from(plan.platform.cluster.max_pods);
     let mut findings = Vec::new();
+
     // Each node gets its own pod CIDR, whichever CNI plugin is used.
     let node_range_count = cidr.subnet_count(node_mask(plan, family));
     let node_range_count =
@@ -82,6 +86,7 @@ fn check_pool_capacity(plan: &NetworkPlan, network: &Network) -> Vec<Finding> {
         let fix = Some("use a larger network, or lower cluster.max_pods".to_owned());
         findings.push(Finding { fix, ..plan.warn(&network.path, "pool-room", cidr_text.clone(), reason) });
     }
+
     let Some(block_size) = block_size else { return findings };
     let addresses_per_block = Cidr::enclosing(cidr.address(), block_size)
         .map_or(0, |addresses_per_block| addresses_per_block.address_count());
@@ -94,6 +99,7 @@ fn check_pool_capacity(plan: &NetworkPlan, network: &Network) -> Vec<Finding> {
         let reference = Some("Calico: IPAMConfig maxBlocksPerHost".to_owned());
         findings.push(Finding { fix, reference, ..plan.warn(&network.path, "blocks", cidr_text, reason) });
     }
+
     findings
 }
 
@@ -108,6 +114,7 @@ fn check_encapsulation(plan: &NetworkPlan, network: &Network) -> Vec<Finding> {
         let finding = plan.fail("cluster.cni.encap", "encap", "ipip".into(), reason);
         findings.push(Finding { want, reference: Some("Calico: IPPool ipipMode".into()), ..finding });
     }
+
     let mtu = pod_mtu(plan);
     if mtu < MIN_IPV6_MTU && network.cidr.family() == Family::V6 {
         let reason = format!("{mtu} bytes are left for pods, and IPv6 needs {MIN_IPV6_MTU}");

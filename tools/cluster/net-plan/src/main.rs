@@ -123,6 +123,7 @@ impl InputArgs {
                 "only one of document and routes can be standard input",
             ));
         }
+
         let routes = match &self.routes {
             Some(input) => input
                 .parse_json(16 << 20, route::parse_routes)

@@ -17,12 +17,14 @@ pub(crate) fn findings(plan: &NetworkPlan, allow_pods_services: bool) -> Vec<Fin
                 findings.push(overlap_finding(plan, network, earlier_network));
             }
         }
+
         match check_reserved(plan, network) {
             Some(finding) => findings.push(finding),
             None if !network.cidr.is_private() => findings.push(public_network_finding(plan, network)),
             None => {}
         }
     }
+
     for (path, vip) in plan.vips() {
         for network in
             plan.networks.iter().filter(|network| network.is_cluster_internal() && network.cidr.contains(vip))
@@ -41,10 +43,12 @@ fn overlap_finding(plan: &NetworkPlan, network: &Network, other_network: &Networ
     } else {
         None
     };
+
     let cidr_text = network.cidr.to_string();
     if network.is_cluster_internal() || other_network.is_cluster_internal() {
         return Finding { fix, ..plan.fail(&network.path, "overlap", cidr_text, reason) };
     }
+
     // BMCs on the node network work, so this only warns: an attacker in a pod could reach them.
     let reference = if network.kind == NetworkKind::Bmcs {
         Some("NSA, CISA: Harden Baseboard Management Controllers".to_owned())

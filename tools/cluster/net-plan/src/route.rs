@@ -42,6 +42,7 @@ impl Route {
             "lxc",
             "kube-ipvs",
         ];
+
         if cni_devices.iter().any(|name| self.dev.starts_with(name))
             || matches!(self.kind.as_str(), "blackhole" | "multicast")
             // Felix marks its routes with 80. Within a subnet they use the node's own interface.
@@ -49,10 +50,12 @@ impl Route {
         {
             return None;
         }
+
         let cidr = match self.dst.parse::<IpAddr>() {
             Ok(address) => Cidr::enclosing(address, Family::from_address(address).bits())?,
             Err(_) => self.dst.parse().ok()?,
         };
+
         // Every host has fe80::/64 and ff00::/8, and a /1 route is half of a default route.
         if cidr.prefix() <= 1
             || cidr.address().to_string() == "fe80::"
@@ -79,6 +82,7 @@ pub(crate) fn findings(plan: &NetworkPlan, routes: &[Route]) -> Vec<Finding> {
             }
         }
     }
+
     findings
 }
 

@@ -18,12 +18,15 @@ fn network_size(plan: &NetworkPlan, network: &Network) -> NetworkSize {
     } else {
         None
     };
+
     let node_range_count =
         if is_pod_network { Some(cidr.subnet_count(node_mask(plan, cidr.family()))) } else { None };
+
     // Both the controller manager and Calico allocate ranges per node, so the smaller count is the limit.
     let max_nodes = node_range_count.map(|node_range_count| {
         block_count.map_or(node_range_count, |block_count| node_range_count.min(block_count))
     });
+
     NetworkSize {
         network: network.path.clone(),
         cidr: cidr.to_string(),

@@ -17,12 +17,14 @@ pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Differen
     );
     occupied_cidrs.extend(routes.iter().filter_map(Route::external_destination));
     occupied_cidrs.extend(values::cidr::reserved_ranges().map(|range| range.cidr));
+
     let mut replacements = Vec::new();
     let mut unresolved_paths = Vec::new();
     for network in internal_networks {
         let is_free = |cidr: &Cidr| occupied_cidrs.iter().all(|other| !other.overlaps(cidr));
         let chosen_cidr =
             if is_free(&network.cidr) { Some(network.cidr) } else { candidates(network).find(is_free) };
+
         match chosen_cidr {
             None => unresolved_paths.push(network.path.clone()),
             Some(cidr) => {
@@ -35,6 +37,7 @@ pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Differen
             }
         }
     }
+
     (replacements, unresolved_paths)
 }
 
@@ -48,6 +51,7 @@ fn candidates(network: &Network) -> impl Iterator<Item = Cidr> {
         (Family::V6, NetworkKind::Pods) => ["fd44::", "fd45::", "fd46::"],
         (Family::V6, _) => ["fd96::", "fd97::", "fd98::"],
     };
+
     let ranges = match network.cidr.family() {
         Family::V4 => ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"],
         Family::V6 => ["fd00::/16", "fd01::/16", "fd02::/16"],
@@ -71,6 +75,7 @@ fn subnets(range: Cidr, prefix: u8) -> impl Iterator<Item = Cidr> {
         std::net::IpAddr::V6(v6) => u128::from(v6),
     };
     let bits = range.family().bits();
+
     (0..range.subnet_count(prefix).min(MAX_CANDIDATES_PER_RANGE)).filter_map(move |n| {
         let address = first_address + (n << (bits - prefix));
         let address = match range.family() {

@@ -17,13 +17,16 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     if !setting.host.has_role(Role::ControlPlane) {
         return Ok(section);
     }
+
     let Some(offsite) = offsite else {
         return Ok(section);
     };
+
     section.add_source(BACKUP_RECIPIENTS, setting.sources)?;
     BACKUP_RECIPIENTS.clone_into(&mut offsite.recipients_file);
     offsite.node_logins.clear();
     platform.logins.retain(|name, _| name == "backup" && offsite.url.starts_with("s3://"));
+
     for login in platform.logins.values_mut() {
         login.password = if section.add_source(BACKUP_SECRET, setting.sources)? {
             Some(format!("file:{BACKUP_SECRET}"))
@@ -33,9 +36,11 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         login.ca_file =
             if section.add_source(BACKUP_CA, setting.sources)? { Some(BACKUP_CA.to_owned()) } else { None };
     }
+
     section.add_document(DOCUMENT, &platform)?;
     let proxy = proxy_environment(&platform);
     let push = exec_start(&[&setting.tool("backup-store"), "push", DOCUMENT], false);
+
     // Without a limit, a share that hangs would prevent all later backups.
     section.add(DROP_IN, format!("{HEADER}[Service]\nTimeoutStartSec=6h\n{proxy}{push}"));
     Ok(section)

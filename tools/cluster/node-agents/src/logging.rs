@@ -37,6 +37,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let Setting { platform, host, sources, .. } = setting;
     let Some(logging) = &platform.logging else { return Ok(section) };
     section.add_source(SHIPPER_SECRET, sources)?;
+
     let has_ca = section.add_source(SHIPPER_CA, sources)?;
     let masks = Masks::new(&logging.masks)?;
     let shipper = |source: &str, command: &str, filters: &str, operands: &[&str]| {
@@ -50,9 +51,11 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         words.extend(limit.as_deref().into_iter().chain(["--into", &into]).chain(operands.iter().copied()));
         format!("{variables}{}{RESTART}", exec_start(&words, false))
     };
+
     let options: Vec<_> = masks.options.iter().map(String::as_str).collect();
     section
         .add(JOURNAL_SERVICE, service("Ship the journal", &shipper("journal", "journal-tail", "", &options)));
+
     let mut units = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
     if logging.image.is_none() && (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker)) {
         let pods = format!("{STATE_DIR}/known-pods");
@@ -64,6 +67,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         );
         let settings =
             shipper("pods", "log-tail", &filters, &["--host", &host.name, "/var/log/pods/*/*/*.log"]);
+
         let node = environment(&format!("NODE={}", host.name));
         section.add(PODS_SERVICE, service("Ship the logs of pods", &(node + &masks.variables + &settings)));
         let program = setting.tool("kube-enrich");
@@ -78,12 +82,14 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
             "--state",
             &pods,
         ];
+
         section.add(
             METADATA_SERVICE,
             service("Watch the pods of this node", &(exec_start(&watch, false) + RESTART)),
         );
         units.extend(["bareplane-logs-pods.service", "bareplane-logs-metadata.service"]);
     }
+
     if let Some(path) = platform.shipped_audit_log()
         && host.has_role(Role::ControlPlane)
     {
@@ -92,6 +98,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         section.add(AUDIT_SERVICE, service("Ship the audit log", &(masks.variables + &settings)));
         units.push("bareplane-logs-audit.service");
     }
+
     // The limit hides systemd's own two lines about each run.
     let heartbeat = exec_start(
         &["/usr/bin/logger", "-t", "bareplane-heartbeat", "-p", "daemon.notice", &host.name],
@@ -144,6 +151,7 @@ fn ship_command(setting: &Setting, has_ca: bool, source: &str) -> (String, Strin
             format!(" --user \"$LOGIN\" --password file:{SHIPPER_SECRET}")
         }
     };
+
     let trust = if has_ca { format!(" --ca-file {SHIPPER_CA}") } else { String::new() };
     let command = format!(
         "efk-ship -q --url \"$URL\" --index \"$INDEX\"{login_options}{trust} --reject {STATE_DIR}/rejected-{source}"

@@ -188,6 +188,7 @@ impl TargetArgs {
             tools_dir: &self.tools_dir,
             sources: &sources,
         };
+
         let render = |kind| match kind {
             Kind::Monitoring => monitoring::render(&setting),
             Kind::Logging => logging::render(&setting),

@@ -62,14 +62,17 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     if platform.monitoring.is_none() {
         return Ok(section);
     }
+
     let Some(zabbix) = platform.endpoints.zabbix.as_ref() else {
         return Ok(section);
     };
+
     section.add_source(PSK, sources)?;
     section.add(AGENT_CONFIG, agent_config(platform, host, &zabbix.server)?);
     section.add(AGENT_DROP_IN, format!("{HEADER}{}", include_str!("../templates/zabbix-agent.conf")));
     section.add(SCRIPT_LIBRARY, include_str!("../../../../scripts/lib/common.sh"));
     section.add_script(MONITOR_CHECK, include_str!("../../../../scripts/monitor-check"));
+
     let server = [
         "--server",
         &zabbix.server,
@@ -79,12 +82,14 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         &format!("file:{PSK}"),
     ]
     .map(str::to_owned);
+
     section.add_source(URLS_CA, sources)?;
     if host.has_role(Role::ControlPlane) {
         for path in &NOTIFY_FILES {
             section.add_source(path, sources)?;
         }
     }
+
     let monitor = [
         &setting.tool("bareplane"),
         "monitor",
@@ -94,11 +99,13 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         setting.tools_dir,
         DOCUMENT,
     ];
+
     let settings = oneshot(setting) + &exec_start(&monitor, true);
     section.add(CHECKS_SERVICE, service("Send the platform's checks to Zabbix", &settings));
     let index = platform.hosts.iter().take_while(|other| other.name != host.name).count();
     section.add(CHECKS_TIMER, staggered_timer("Run the platform's checks every minute", index));
     section.add_document(DOCUMENT, platform)?;
+
     let mut units = vec!["zabbix-agent.service", "bareplane-checks.timer"];
     if platform.bmc_poller().is_some_and(|poller| poller.name == host.name) {
         add_bmc_poller(&mut section, setting, &server)?;
@@ -108,6 +115,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         add_zabbix_upkeep(&mut section, setting);
         units.push("bareplane-zabbix.timer");
     }
+
     section.add(BOOT_DROP_IN, wanted_at_boot(&units));
     Ok(section)
 }
@@ -159,6 +167,7 @@ fn provide_own_login(section: &mut Section, setting: &Setting, mut host: HostEnt
             *reference = Some(format!("{scheme}{path}"));
         }
     }
+
     Some(host)
 }
 
@@ -172,6 +181,7 @@ fn add_bmc_poller(section: &mut Section, setting: &Setting, server: &[String]) -
     if !section.add_source(BMC_LIMITS, sources)? {
         section.add(BMC_LIMITS, MACHINE_LIMITS);
     }
+
     let mut words =
         [&[MONITOR_BMC.to_owned()][..], server, &["--limits".to_owned(), BMC_LIMITS.to_owned()]].concat();
     if section.add_source(BMC_SECRET, sources)? {
@@ -182,6 +192,7 @@ fn add_bmc_poller(section: &mut Section, setting: &Setting, server: &[String]) -
     if section.add_source(BMC_CA, sources)? {
         words.extend(["--ca-file".to_owned(), BMC_CA.to_owned()]);
     }
+
     // Status 1 means that a value is critical, which Zabbix has been told.
     let settings = format!(
         "{}StandardInput=file:{BMC_HOSTS}\nSuccessExitStatus=1\n{}",

@@ -17,9 +17,11 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     if !is_node {
         return Ok(section);
     }
+
     let Some(renewal) = platform.cluster.certificate_renewal.as_ref() else {
         return Ok(section);
     };
+
     section.add_hosts(DOCUMENT, platform)?;
     let renew = [
         &setting.tool("kubeadm-renew"),
@@ -31,6 +33,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         &host.name,
         DOCUMENT,
     ];
+
     // A run that was postponed or interrupted is repeated.
     let settings = format!(
         "Type=oneshot\nRestart=on-failure\nRestartSec=15min\nExecCondition=/usr/bin/test -e /etc/kubernetes/kubelet.conf\n{}{}",
@@ -38,6 +41,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         exec_start(&renew, false)
     );
     section.add(SERVICE, service("Renew the certificates that expire soon", &settings));
+
     // The delay keeps the workers, whose certificates are of one day, from restarting their kubelets together.
     let times = format!("OnCalendar={}\nRandomizedDelaySec=1h\n", renewal.schedule);
     section.add(

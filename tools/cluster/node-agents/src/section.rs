@@ -119,6 +119,7 @@ impl Section {
             self.files.iter().all(|(path, ..)| self.paths.contains(path)),
             "every file can be removed"
         );
+
         self.paths.iter().map(|path| match self.files.iter().find(|(own_path, ..)| own_path == path) {
             Some((_, content, SECRET_MODE)) => {
                 DesiredEntry::file(path, content.clone(), SECRET_MODE).secret()
@@ -135,6 +136,7 @@ fn hosts_document(platform: &Platform) -> Value {
     for Host { name, roles, ip, ip6, interface, .. } in &platform.hosts {
         hosts.push(json!({"name": name, "roles": roles, "ip": ip, "ip6": ip6, "interface": interface}));
     }
+
     let balancing = platform.load_balancing.as_ref();
     json!({
         "version": platform.version,

@@ -67,9 +67,11 @@ impl<'a> Sources<'a> {
                 URLS_CA,
                 monitoring.ca_file.as_ref().map(|path| Origin::Ca(path.into())),
             ));
+
             if let Some(notify) = &monitoring.notify {
                 let login = if notify.mail.is_some() { platform.logins.get("mail") } else { None };
                 let lacks_server = notify.mail.as_ref().is_some_and(|mail| mail.server.is_none());
+
                 // The certificate of our own server has signed no other.
                 let site_login =
                     if platform.monitor().is_some() { None } else { platform.logins.get("zabbix") };
@@ -81,6 +83,7 @@ impl<'a> Sources<'a> {
                     ca(platform.logins.get("zabbix")),
                     if lacks_server { Some(Origin::MailExchanger) } else { None },
                 ];
+
                 origins.extend(
                     NOTIFY_FILES
                         .into_iter()
@@ -88,6 +91,7 @@ impl<'a> Sources<'a> {
                         .map(|(path, origin)| (Kind::Monitoring, path, origin)),
                 );
             }
+
             if platform.bmc_poller().is_some() {
                 let login = platform.logins.get("bmc");
                 let limits = monitoring.limits.as_ref().map(|path| Origin::File(document_dir.join(path)));
@@ -95,6 +99,7 @@ impl<'a> Sources<'a> {
                 origins.extend(files.map(|(path, origin)| (Kind::Monitoring, path, origin)));
             }
         }
+
         if platform.logging.is_some() {
             let server_ca = platform.shipper_ca_file().map(|path| Origin::Ca(path.into()));
             origins.extend([
@@ -102,6 +107,7 @@ impl<'a> Sources<'a> {
                 (Kind::Logging, SHIPPER_CA, server_ca),
             ]);
         }
+
         if let Some(offsite) = platform.offsite() {
             let login = if offsite.url.starts_with("s3://") { platform.logins.get("backup") } else { None };
             let recipients = || Some(Origin::Recipients(offsite.recipients_file.clone().into()));
@@ -114,11 +120,13 @@ impl<'a> Sources<'a> {
                 (Kind::Volumes, VOLUMES_RECIPIENTS, recipients()),
             ]);
         }
+
         let mut origins: Vec<_> =
             origins.into_iter().map(|(kind, path, origin)| (kind, path.to_owned(), origin)).collect();
         for (host, login) in platform.offsite().iter().flat_map(|offsite| &offsite.node_logins) {
             origins.push((Kind::Volumes, own_volumes_secret(host), secret(Some(login))));
         }
+
         let polled_hosts = platform.bmc_poller().map_or(&[][..], |_| &platform.hosts);
         for (name, bmc) in polled_hosts.iter().filter_map(|host| Some((&host.name, host.bmc.clone()?))) {
             let [secret_path, ca_path] = own_bmc_paths(name);
@@ -127,6 +135,7 @@ impl<'a> Sources<'a> {
                 (Kind::Monitoring, ca_path, bmc.ca_file.map(|path| Origin::Ca(path.into()))),
             ]);
         }
+
         let origins = origins.into_iter().filter_map(|(kind, path, origin)| Some((kind, path, origin?)));
         Self { origins: origins.collect(), staged_dir }
     }
@@ -136,6 +145,7 @@ impl<'a> Sources<'a> {
         let Some((.., origin)) = self.origins.iter().find(|(_, own_path, _)| *own_path == path) else {
             return Ok(None);
         };
+
         let read_file = |file: &Path| files::read(file, MAX_FILE_BYTES).context("reading");
         Ok(Some(match (self.staged_dir, origin) {
             (Some(directory), _) => read_file(&directory.join(file_name(path)))?,
@@ -159,6 +169,7 @@ impl<'a> Sources<'a> {
             if !kinds.contains(kind) || matches!(origin, Origin::MailExchanger) {
                 continue;
             }
+
             match self.read(path) {
                 Ok(content) => {
                     let file = directory.join(file_name(path));
@@ -176,6 +187,7 @@ impl<'a> Sources<'a> {
                 Err(error) => problems.push(error),
             }
         }
+
         let hints: Vec<_> = problems.iter().filter_map(Error::hint_text).collect();
         match (problems.is_empty(), hints.is_empty()) {
             (true, _) => Ok(()),
@@ -223,6 +235,7 @@ fn read_recipients(file: &Path) -> Result<String> {
         return Err(Error::invalid(context, "expected only public keys, which start with age1")
             .hint("`age-keygen -y FILE` prints the public key of a private one"));
     }
+
     Ok(keys.join("\n") + "\n")
 }
 
@@ -231,10 +244,12 @@ fn read_secret(reference: &str, path: &str) -> Result<String> {
     let context = format!("reading the secret {reference}");
     let source: SecretRef = reference.parse().map_err(|reason| Error::invalid(&context, reason))?;
     let is_of_bmc = path == BMC_SECRET || path.starts_with(OWN_BMC_PREFIX);
+
     // IPMI has logins without a password.
     if is_of_bmc && cli::read_secret_text(&source)?.trim().is_empty() {
         return cli::read_secret(&source);
     }
+
     let secret = cli::read_shared_password(&source)?;
     let is_key = |key: &str| {
         (32..=512).contains(&key.len())

@@ -23,5 +23,6 @@ pub(crate) fn render(setting: &Setting) -> Section {
         section.add(TIMER, staggered_timer("Look for nodes that have returned every minute", index));
         section.add(BOOT_DROP_IN, wanted_at_boot(&["bareplane-spread.timer"]));
     }
+
     section
 }

@@ -170,6 +170,7 @@ pub(crate) fn plan(
             state,
         }));
     }
+
     Ok(steps)
 }
 
@@ -193,6 +194,7 @@ pub(crate) fn apply(units: &[&'static Unit], host: &str, out: &mut Out) -> Resul
     if units.is_empty() {
         return Ok(Answer::Yes);
     }
+
     let exists = |path: &str| Path::new(path).exists();
     let steps = plan(units, exists, &[])?;
     let needs_reload =
@@ -200,6 +202,7 @@ pub(crate) fn apply(units: &[&'static Unit], host: &str, out: &mut Out) -> Resul
     if !steps.is_empty() || String::from_utf8_lossy(&needs_reload.stdout).contains("=yes") {
         systemctl(&["daemon-reload"])?;
     }
+
     for step in &steps {
         let verb = if step.action == Action::Delete { "stop" } else { "restart" };
         let output = systemctl(&[verb, step.unit.name])?;
@@ -213,12 +216,14 @@ pub(crate) fn apply(units: &[&'static Unit], host: &str, out: &mut Out) -> Resul
             cli::warn(String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or(step.unit.name));
         }
     }
+
     for marker in units.iter().map(|unit| unit.marker()).filter(|marker| marker.exists()) {
         fs::remove_file(marker).context(format!("writing {MARKER_DIR}"))?;
     }
     if steps.is_empty() {
         return Ok(Answer::Yes);
     }
+
     std::thread::sleep(STARTUP_TIME);
     let remaining: Vec<_> = plan(units, exists, &[])?.iter().map(|step| step.finding(host)).collect();
     plan_apply::report_remaining(steps.len().saturating_sub(remaining.len()), &remaining, out)

@@ -23,6 +23,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     if !is_node || platform.offsite().is_none() {
         return Ok(section);
     }
+
     add_settings(&mut section, setting)?;
 
     let push = |options: &[&str]| {
@@ -37,6 +38,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
             exec_start(&words, false)
         )
     };
+
     section.add(SERVICE, service("Back up the claims of this node", &push(&[])));
     // The levels keep the command's output, but not systemd's lines about each run.
     let quiet_push = format!("SyslogLevel=notice\nLogLevelMax=notice\n{}", push(&["--missed"]));

@@ -241,6 +241,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let _lock = prep.target.lock_node()?;
             let inspection = prep.inspect(&platform, Some(out))?;
             plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
+
             let refresh = prep.upgrade != UpgradeScope::None || !inspection.missing_packages.is_empty();
             let packages = Transaction::new(prep, &platform, &inspection, refresh)?;
             let packages_answer = packages.map_or(Ok(Answer::Yes), |it| it.apply(&inspection.host, out))?;
@@ -251,6 +252,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                     .filter(|finding| finding.check == "reboot-required" && finding.status == Status::Warn)
                     .for_each(cli::warn_finding);
             }
+
             downgrade_unfixable(&mut report_after_apply, &prep.target);
             Ok(combine_answers(
                 packages_answer,
@@ -310,6 +312,7 @@ impl PrepArgs {
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
+
         let mut inspection = Inspection {
             tree,
             host: host.name.clone(),
@@ -322,6 +325,7 @@ impl PrepArgs {
                 .report
                 .append(node::check(area, &machine, &requirements).context("looking at the machine")?);
         }
+
         if self.includes_packages() && machine.is_running() && !self.only.contains(&AreaArg::Reboot) {
             let mut reboot =
                 node::check(Area::Reboot, &machine, &requirements).context("looking at the machine")?;
@@ -331,6 +335,7 @@ impl PrepArgs {
             }
             inspection.report.append(reboot);
         }
+
         if self.includes_packages() {
             inspection.missing_packages =
                 node::missing_packages(&machine, &requirements).context("looking at the machine")?;
@@ -353,6 +358,7 @@ impl PrepArgs {
             (AreaArg::Packages, Area::Packages),
             (AreaArg::Reboot, Area::Reboot),
         ];
+
         let is_selected = |arg| {
             if self.only.is_empty() {
                 !matches!(arg, AreaArg::Packages | AreaArg::Reboot)

@@ -36,13 +36,16 @@ impl Transaction {
         if !prep.includes_packages() {
             return Ok(None);
         }
+
         let search_path = SearchPath::with_system_directories(std::env::var_os("PATH").as_deref());
         let manager = PackageManager::detect(&search_path, &prep.target.root, Instant::now() + *prep.timeout);
         let manager = manager.context(CONTEXT)?.with_proxy(platform);
+
         // The old lists may still do.
         if refresh && let Some(problem) = manager.refresh().unwrap_or_else(|error| Some(error.message)) {
             cli::warn(problem);
         }
+
         let mut packages = Vec::new();
         if !inspection.missing_packages.is_empty() {
             packages.extend(manager.would_install(&inspection.missing_packages).context(CONTEXT)?);
@@ -50,6 +53,7 @@ impl Transaction {
         if prep.upgrade != UpgradeScope::None {
             packages.extend(manager.would_upgrade(prep.upgrade == UpgradeScope::Security).context(CONTEXT)?);
         }
+
         for package in &mut packages {
             package.is_dependency = package.old_version.is_none()
                 && !inspection.missing_packages.contains(&package.name.as_str());
@@ -59,6 +63,7 @@ impl Transaction {
                 package.old_version = Some(version);
             }
         }
+
         let (held, pending): (Vec<_>, Vec<_>) =
             packages.into_iter().partition(|package| inspection.has_joined && needs_drain(package));
         for PendingPackage { name, new_version, .. } in &held {
@@ -78,6 +83,7 @@ impl Transaction {
         if self.pending.is_empty() {
             return Ok(Answer::Yes);
         }
+
         if !self.held.is_empty()
             && let Some(package) =
                 self.manager.would_also_install(&self.pending).context(CONTEXT)?.into_iter().find(needs_drain)
@@ -86,6 +92,7 @@ impl Transaction {
             let current = format!("other upgrades require {}", package.name);
             return out.emit_findings([rule.pass_if(host, false).with_current(current)]);
         }
+
         self.manager.upgrade(&self.pending, &self.held).context("installing packages")?;
         self.plan(host, out)?;
         cli::warn("undo does not downgrade packages");
@@ -106,6 +113,7 @@ pub(crate) fn validate_args(prep: &PrepArgs) -> cli::Result<()> {
             error.hint("install packages when the image is built; `check --only packages` tells which")
         );
     }
+
     Ok(())
 }
 

@@ -38,6 +38,7 @@ fn check(
         journal.member.as_ref(),
         options.force,
     )?;
+
     if options.force && journal_node(state, journal).is_some_and(Node::is_unreachable) {
         power::check(options, client.host)?;
     }
@@ -64,6 +65,7 @@ pub(crate) fn plan(
         Ok(journal) => journal,
         Err(refusal) => return report_refusal(&refusal, "guard", &mut StepReporter::new(out)),
     };
+
     let mut has_changes = false;
     let is_unfinished = !journal.steps.is_empty();
     let mut emit_change = |target: String, action: Action| {
@@ -71,6 +73,7 @@ pub(crate) fn plan(
         out.emit(&change_record(target, action))
     };
     let node_name = &journal.node;
+
     if let Some(node) = journal_node(&state, &journal) {
         if !node.spec.unschedulable {
             emit_change(format!("node/{node_name}"), Action::Update)?;
@@ -79,9 +82,11 @@ pub(crate) fn plan(
             emit_change(format!("pod/{}", pod.namespaced_name()), Action::Delete)?;
         }
     }
+
     if let Some(member) = remaining_member(&state, &journal) {
         emit_change(format!("etcd-member/{}", member.id), Action::Delete)?;
     }
+
     if let Some(node) = journal_node(&state, &journal) {
         for claim in local_claims(options, client, node)? {
             let target = volumes::claim_target(&claim);
@@ -101,8 +106,10 @@ pub(crate) fn plan(
                 );
             }
         }
+
         emit_change(format!("node/{node_name}"), Action::Delete)?;
     }
+
     if is_unfinished && !has_changes {
         cli::verbose("an interrupted run is not finished: apply prints the next steps");
     }
@@ -131,10 +138,12 @@ pub(crate) fn apply(
     if let Err(refusal) = check(options, client, &state, &journal) {
         return report_refusal(&refusal, "guard", &mut steps);
     }
+
     if !is_resumed && journal.uid.is_none() && journal.member.is_none() {
         cli::verbose(format!("{} is neither a node nor a member of etcd: nothing to do", journal.node));
         return Ok(Answer::Yes);
     }
+
     steps.done("guard")?;
     store.save(&journal)?;
     let stop_signal = StopSignal::on_signals().unavailable("catching signals")?;
@@ -146,6 +155,7 @@ pub(crate) fn apply(
         if runner.stop_signal.is_requested() {
             return Err(interrupted_error());
         }
+
         store.start_step(&mut journal, step)?;
         let outcome = match step {
             Step::Cordon => runner.cordon(&journal),
@@ -173,9 +183,11 @@ pub(crate) fn apply(
             }
         }
     }
+
     for step in next_steps::steps(client.host, &options.document_path()) {
         runner.steps.out.emit(&step)?;
     }
+
     journal.state = State::Finished;
     store.save(&journal)?;
     Ok(Answer::Yes)
@@ -218,6 +230,7 @@ pub(crate) fn undo(
     if journal.state == State::Undone {
         return Ok(Answer::Yes);
     }
+
     // If the removal of the member was started, only etcd knows whether it took effect.
     if journal.has_started(Step::EtcdMember)
         && let Some(member) = &journal.member
@@ -225,6 +238,7 @@ pub(crate) fn undo(
     {
         return report_refusal(&cannot_undo(&journal.node), "undo", &mut steps);
     }
+
     let node = fetch_journal_node(client, &journal, deadline)?;
     if journal.uid.is_some() && node.is_none() {
         return report_refusal(&cannot_undo(&journal.node), "undo", &mut steps);
@@ -233,10 +247,12 @@ pub(crate) fn undo(
         volumes::set_out_of_service(&client.api, node, false, deadline)
             .context("removing the node's taint")?;
     }
+
     if journal.cordoned && node.is_some_and(|node| node.spec.unschedulable) {
         set_schedulable(client, &journal, true, deadline)?;
         steps.out.emit(&change_record(format!("node/{}", journal.node), Action::Update))?;
     }
+
     journal.state = State::Undone;
     store.save(&journal)?;
     steps.done("undo")?;
@@ -279,6 +295,7 @@ fn resume_or_create_journal(
             );
             return Err(Refusal { code: "guard", reason, hint: None });
         }
+
         match (journal_node(state, &journal), &state.node) {
             // The node may have been uncordoned, and received pods, since the run was interrupted.
             (Some(node), _) => {
@@ -297,8 +314,10 @@ fn resume_or_create_journal(
             }
             _ => {}
         }
+
         return Ok(journal);
     }
+
     let member = match &state.etcd {
         None => None,
         Some(etcd) => quorum::find_member(etcd, client.platform, client.host, options.peer_url.as_deref())?
@@ -308,6 +327,7 @@ fn resume_or_create_journal(
                 peer_urls: member.peer_urls.clone(),
             }),
     };
+
     Ok(Journal {
         node: state.node.as_ref().map_or(&client.host.name, |node| &node.metadata.name).clone(),
         cluster: Some(state.cluster_id.clone()),
@@ -407,6 +427,7 @@ impl StepRunner<'_> {
         let Some(node) = fetch_journal_node(self.client, journal, self.request_deadline())? else {
             return Ok(Ok(()));
         };
+
         let policy = &self.client.platform.maintenance.drain;
         let (removal, selector) = if self.options.force && node.is_unreachable() {
             (Removal::ForceDelete, None)
@@ -414,10 +435,12 @@ impl StepRunner<'_> {
             let grace_period_secs = self.options.grace.or(policy.grace_period_s);
             (Removal::Evict { grace_period_secs }, policy.pod_selector.as_deref())
         };
+
         let deadline = self.deadline.min(Instant::now() + self.options.drain_timeout(self.client.platform));
         let context = format!("draining {}", journal.node);
         let mut reported_uids: Vec<String> = Vec::new();
         let mut last_round = Round::default();
+
         loop {
             let result = drain::remove_pods(&self.client.api, &journal.node, selector, removal, || {
                 self.request_deadline()
@@ -431,6 +454,7 @@ impl StepRunner<'_> {
                 }
                 round => round.context(&context)?,
             };
+
             if round.remaining.is_empty() {
                 return Ok(Ok(()));
             }
@@ -440,11 +464,13 @@ impl StepRunner<'_> {
                     self.emit_change(format!("pod/{name}"), Action::Delete)?;
                 }
             }
+
             if round.blocker != last_round.blocker
                 && let Some(blocker) = &round.blocker
             {
                 cli::verbose(format!("{context}: {blocker}"));
             }
+
             last_round = Round { blocker: round.blocker.or(last_round.blocker), ..round };
             if is_late {
                 self.deadline = deadline;
@@ -466,10 +492,12 @@ impl StepRunner<'_> {
         if etcd.members.find_by_id(member_id).is_none() {
             return Ok(Ok(()));
         }
+
         // Check the quorum again: members may have failed during the drain.
         if let Err(refusal) = quorum::check_quorum_without(&etcd, member_id) {
             return Ok(Err(refusal));
         }
+
         let other_members = etcd.urls.iter().filter(|(other_id, _)| *other_id != member_id);
         let mut failure = None;
         for (_, url) in other_members {
@@ -480,6 +508,7 @@ impl StepRunner<'_> {
                 }
                 Err(error) => failure = Some(error),
             }
+
             // The member may have been removed even though the request failed.
             if self.client.fetch_etcd_state(self.request_deadline())?.members.find_by_id(member_id).is_none()
             {
@@ -487,6 +516,7 @@ impl StepRunner<'_> {
                 return Ok(Ok(()));
             }
         }
+
         match failure {
             Some(etcd::Error::Denied { code: Code::Precondition, message }) => {
                 let hint = Some("bring a member back first; etcd-check shows what is wrong with each");
@@ -505,6 +535,7 @@ impl StepRunner<'_> {
         if !volumes::has_attachments(api, name, self.request_deadline()).context(&context)? {
             return Ok(());
         }
+
         volumes::set_out_of_service(api, node, true, self.request_deadline()).context(&context)?;
         let started_at = Instant::now();
         while volumes::has_attachments(api, name, self.request_deadline()).context(&context)? {
@@ -544,6 +575,7 @@ impl StepRunner<'_> {
                 self.emit_change(target, Action::Delete)?;
             }
         }
+
         Ok(())
     }
 
@@ -552,6 +584,7 @@ impl StepRunner<'_> {
         if let Some(node) = fetch_journal_node(self.client, journal, self.request_deadline())? {
             self.release_volumes(&node)?;
         }
+
         match self.client.api.delete(&Node::path(&journal.node), uid, None, self.request_deadline()) {
             Ok(()) => self.emit_change(format!("node/{}", journal.node), Action::Delete)?,
             Err(error) if error.is_not_found() => {}
@@ -560,6 +593,7 @@ impl StepRunner<'_> {
             }
             Err(error) => return Err(error).context(format!("deleting node {}", journal.node)),
         }
+
         // A finalizer keeps the node after its deletion was accepted.
         while fetch_journal_node(self.client, journal, self.request_deadline())?.is_some() {
             if Instant::now() + POLL_INTERVAL >= self.deadline {

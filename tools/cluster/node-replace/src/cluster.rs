@@ -50,6 +50,7 @@ impl<'a> ClusterClient<'a> {
             )
             .hint("name the cluster with --kubeconfig or --context"));
         }
+
         let config = options.cluster.config()?;
         let api = kubernetes::Client::new(&config).context("reading the kubeconfig")?;
         let cert_and_key = options.cert.as_deref().zip(options.key.as_deref());
@@ -69,6 +70,7 @@ impl<'a> ClusterClient<'a> {
                 options.endpoints.iter().map(url).collect()
             }
         };
+
         let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let api_host = guard::api_server_host(&config.host(), &hostname);
         Ok(Self { platform, host, requested_name: options.node.clone(), api, api_host, etcd_urls, tls })
@@ -107,6 +109,7 @@ impl<'a> ClusterClient<'a> {
         if let Some(Err(refusal)) = etcd.as_ref().map(quorum::check_majority) {
             return Ok(Err(refusal));
         }
+
         let context = || format!("asking {}", self.api.server());
         let nodes: Vec<Node> = self.api.list("/api/v1/nodes", "", deadline).context(context())?;
         let cluster = self.cluster_id(deadline)?;
@@ -123,6 +126,7 @@ impl<'a> ClusterClient<'a> {
             .iter()
             .filter(|node| !is_target(node) && node.is_control_plane() && node.is_ready())
             .count();
+
         let pods = node_name
             .map(|node_name| drain::list_pods(&self.api, node_name, deadline))
             .transpose()

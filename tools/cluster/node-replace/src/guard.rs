@@ -49,10 +49,12 @@ pub(crate) fn check_removal(
     {
         check_quorum_without(etcd, member.numeric_id())?;
     }
+
     let Some(node) = &state.node else { return Ok(()) };
     if host.has_role(Role::ControlPlane) && state.other_ready_control_planes == 0 {
         return Err(Refusal::guard(format!("no control plane other than {} is ready", host.name)));
     }
+
     let policy = &platform.maintenance.drain;
     // The files of a dead node are lost already.
     if !policy.delete_emptydir_data && !node.is_unreachable() {
@@ -137,6 +139,7 @@ mod tests {
             assert!(check(&healthy_state, &api_server_host(loopback, "CP2.lan\n")).is_err(), "{loopback}");
             assert_eq!(check(&healthy_state, &api_server_host(loopback, "cp1\n")), Ok(()));
         }
+
         let last_control_plane =
             ClusterState { other_ready_control_planes: 0, ..cluster_state("True", json!([])) };
         assert!(
@@ -145,6 +148,7 @@ mod tests {
                 .reason
                 .contains("no control plane other than")
         );
+
         assert!(
             check_removal(&last_control_plane, &example_platform(), &host("w1"), "10.77.0.100", None, false)
                 .is_ok()
@@ -159,9 +163,11 @@ mod tests {
         let unmanaged_pod_state = cluster_state("True", json!([pod("a", None)]));
         assert!(check(&unmanaged_pod_state, false).unwrap_err().reason.contains("n/a"));
         assert_eq!(check(&unmanaged_pod_state, true), Ok(()));
+
         let unresponsive_state = cluster_state("Unknown", json!([pod("a", Some("ReplicaSet"))]));
         assert!(check(&unresponsive_state, false).unwrap_err().reason.contains("does not answer"));
         assert_eq!(check(&unresponsive_state, true), Ok(()));
+
         // DaemonSet pods are not evicted, so they need no --force.
         let daemon_set_only = cluster_state("Unknown", json!([pod("a", Some("DaemonSet"))]));
         assert_eq!(check(&daemon_set_only, false), Ok(()));
@@ -176,6 +182,7 @@ mod tests {
                 platform::parse(&format!("{PLATFORM}maintenance: {{drain: {{{policy}}}}}")).unwrap();
             check_removal(&cluster_state("True", json!([pod])), &platform, &host("w1"), "vip", None, force)
         };
+
         let mut with_files = pod("a", Some("ReplicaSet"));
         with_files["spec"] = json!({"volumes": [{"name": "work", "emptyDir": {}}]});
 
@@ -201,6 +208,7 @@ mod tests {
             .code,
             "quorum"
         );
+
         // The member is already removed, so the quorum is not checked.
         assert_eq!(
             check_removal(

@@ -151,6 +151,7 @@ mod tests {
         let path = dir.path().join("cp2");
         let member = Member { id: "8e9e05c52164694d".into(), cluster: "1".into(), peer_urls: vec![] };
         assert_eq!(member.numeric_id(), 0x8e9e_05c5_2164_694d);
+
         let mut journal = Journal {
             node: "cp2".into(),
             cluster: Some("c-1".into()),
@@ -160,12 +161,14 @@ mod tests {
             steps: vec![],
             state: State::InProgress,
         };
+
         let store = JournalStore::open(path.clone(), true).unwrap();
         assert!(matches!(JournalStore::open(path.clone(), true), Err(files::Error::Locked { .. })));
         store.start_step(&mut journal, Step::Cordon).unwrap();
         store.finish_step(&mut journal, Step::Cordon).unwrap();
         store.start_step(&mut journal, Step::Drain).unwrap();
         drop(store);
+
         let loaded_journal = JournalStore::open(path.clone(), false).unwrap().load(false).unwrap().unwrap();
         assert_eq!(loaded_journal, journal);
         assert!(
@@ -173,6 +176,7 @@ mod tests {
                 && loaded_journal.has_started(Step::Drain)
                 && !loaded_journal.has_ended(Step::Drain)
         );
+
         // `--start-over` discards only a finished journal.
         let store = JournalStore::open(path, true).unwrap();
         assert!(store.load(true).unwrap().is_some());
@@ -190,6 +194,7 @@ mod tests {
         let store = JournalStore::open(dir.path().to_owned(), false).unwrap();
         let journal = dir.path().join("journal.json");
         std::fs::write(&journal, JOURNAL_0_1_0).unwrap();
+
         let loaded_journal = store.load(true).unwrap().unwrap();
         assert!(
             loaded_journal.cordoned

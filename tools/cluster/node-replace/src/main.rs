@@ -200,6 +200,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             &mut cli::StepReporter::new(out),
         );
     }
+
     let connect = || ClusterClient::new(options, &platform, host);
     match (&args.command, journal) {
         (Command::Undo(_), None) => Err(Error::invalid("undoing", "nothing to undo")),

@@ -14,6 +14,7 @@ pub(crate) fn steps(host: &Host, document: &str) -> Vec<NextStep> {
         command,
         why: reason.to_owned(),
     };
+
     let certificates_flag = if is_control_plane { "" } else { "--no-certificates " };
     let mut steps = vec![step(
         "the old machine",
@@ -23,6 +24,7 @@ pub(crate) fn steps(host: &Host, document: &str) -> Vec<NextStep> {
     if !is_control_plane && !host.has_role(Role::Worker) {
         return steps;
     }
+
     steps.extend([
         step(
             "a control plane",

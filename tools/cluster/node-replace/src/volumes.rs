@@ -76,6 +76,7 @@ pub(crate) fn has_attachments(api: &Client, node: &str, deadline: Instant) -> Re
     struct AttachmentSpec {
         node_name: String,
     }
+
     let attachments: Vec<Attachment> = api.list("/apis/storage.k8s.io/v1/volumeattachments", "", deadline)?;
     Ok(attachments
         .iter()
@@ -88,6 +89,7 @@ pub(crate) fn set_out_of_service(api: &Client, node: &Node, is_set: bool, deadli
     if existing.map_or(!is_set, |taint| is_set || taint.value != TAINT_VALUE) {
         return Ok(());
     }
+
     // The patch replaces the list, so it needs all fields of the other taints.
     let path = Node::path(&node.metadata.name);
     let current: Value = api.get(&path, deadline)?;
@@ -96,6 +98,7 @@ pub(crate) fn set_out_of_service(api: &Client, node: &Node, is_set: bool, deadli
     if is_set {
         taints.push(json!({"key": OUT_OF_SERVICE, "value": TAINT_VALUE, "effect": "NoExecute"}));
     }
+
     let metadata =
         json!({"uid": node.metadata.uid, "resourceVersion": current["metadata"]["resourceVersion"]});
     api.patch::<Node>(&path, &json!({"metadata": metadata, "spec": {"taints": taints}}), deadline).map(drop)

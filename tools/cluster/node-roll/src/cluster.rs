@@ -119,6 +119,7 @@ impl<'a> Cluster<'a> {
                 result => return result,
             }
         }
+
         Err(first_failure.unwrap_or_else(|| Failure::new(Kind::Invalid, "invalid", "no control plane")))
     }
 
@@ -162,6 +163,7 @@ impl<'a> Cluster<'a> {
         if thread_count <= 1 {
             return items.iter().map(work).collect();
         }
+
         let next_position = AtomicUsize::new(0);
         let take_items = || {
             let positions = std::iter::repeat_with(|| next_position.fetch_add(1, Ordering::Relaxed));

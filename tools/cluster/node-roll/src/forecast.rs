@@ -101,6 +101,7 @@ pub(crate) fn findings(objects: &Objects, turns: &Turns) -> Vec<NodeFinding> {
         budgets: group_by(&objects.budgets, |budget| Some(budget.metadata.namespace.as_str())),
         volumes: volumes.collect(),
     };
+
     let mut found = Vec::new();
     for batch in &turns.batches {
         for (node, pods) in batch.iter().filter_map(|node| Some((node, forecast.by_node.get(node.as_str())?)))
@@ -110,6 +111,7 @@ pub(crate) fn findings(objects: &Objects, turns: &Turns) -> Vec<NodeFinding> {
             found.extend(obstacles.chain(outages).map(|finding| (node.clone(), finding)));
         }
     }
+
     let mut seen = HashSet::new();
     found.retain(|(_, finding)| {
         seen.insert((finding.why.clone(), finding.target.clone(), finding.is_failing()))
@@ -132,6 +134,7 @@ pub(crate) fn check(findings: &[NodeFinding]) -> Result {
             if rest > 0 { format!(" and {rest} more") } else { String::new() }
         )
     });
+
     let code = if first.check == BUDGET_CHECK { "budget" } else { "guard" };
     let failure = Failure::from(Refusal::new(code, reasons.collect::<Vec<_>>().join("; ")));
     Err(failure.or_hint(first.fix.clone().unwrap_or_default()))
@@ -179,6 +182,7 @@ impl Forecast<'_> {
         if !evicted.is_empty() && nodes.any(|other| other.metadata.name == node && other.is_unreachable()) {
             found.push(UNREACHABLE.finding(node, fail_if(!policy.force)));
         }
+
         for pod in evicted.iter().filter(|pod| !pod.is_finished()) {
             let target = WorkloadId::from_pod(pod).map_or_else(|| pod.namespaced_name(), |id| id.to_string());
             if pod.metadata.controller().is_none() {
@@ -193,6 +197,7 @@ impl Forecast<'_> {
             );
             found.extend(self.budget_obstacle(pod, &target, &evicted, policy));
         }
+
         found
     }
 
@@ -206,6 +211,7 @@ impl Forecast<'_> {
         if pod.status.phase == "Pending" || pod.metadata.deletion_timestamp.is_some() {
             return None;
         }
+
         let namespace = pod.metadata.namespace.as_str();
         let budgets: Vec<_> =
             self.budgets.get(namespace)?.iter().filter(|budget| budget.covers(&pod.metadata)).collect();
@@ -222,9 +228,11 @@ impl Forecast<'_> {
                 );
             }
         };
+
         if !is_ready(pod) && budget.always_allows_unready() {
             return None;
         }
+
         let is_covered = |pod: &&&Pod| budget.covers(&pod.metadata) && !pod.is_finished();
         let max_disruptions =
             budget.max_disruptions(self.by_namespace[namespace].iter().filter(is_covered).count());
@@ -237,12 +245,14 @@ impl Forecast<'_> {
                 None
             };
         }
+
         // An operator may lift its budget when it sees the cordon, or move a label such as that of the primary.
         let is_operated = budget.metadata.controller().is_some()
             || WorkloadId::from_pod(pod).is_some_and(|id| {
                 id.path().is_none()
                     || self.by_workload[&id].iter().any(|other| !budget.covers(&other.metadata))
             });
+
         // Strimzi and ECK never allow more than they do now. Only a budget of none hands evictions to the operator.
         let is_final = max_disruptions > 0
             && budget
@@ -266,6 +276,7 @@ impl Forecast<'_> {
         if !ready().all(is_stopped) {
             return None;
         }
+
         let (rule, current) = match ready().count() {
             1 => (NO_READY_REPLICA, "one ready replica".to_owned()),
             count if !ready().any(|pod| self.is_evicted(pod)) => {

@@ -83,6 +83,7 @@ impl Guard<'_> {
         if !host.has_role(Role::ControlPlane) {
             return Ok(());
         }
+
         // Without a usable kubeconfig, the roll could never find the host ready again.
         if let Some(Err(failure @ Failure { kind: Kind::Invalid, .. })) =
             self.view.api_servers.get(&host.name)
@@ -90,6 +91,7 @@ impl Guard<'_> {
             let hint = "if it has not joined the cluster yet, leave it out with --select";
             return Err(Refusal::guard(&failure.message).with_hint(hint).into());
         }
+
         let others = self.view.api_servers.iter().filter(|(name, _)| **name != host.name);
         match others.map(|(_, result)| result.as_ref().err()).collect::<Option<Vec<_>>>().as_deref() {
             None => Ok(()),
@@ -119,6 +121,7 @@ impl Guard<'_> {
                 }
                 Err(_) => continue,
             };
+
             let is_last = |backend: &str| !balancer.serves_without(backend, batch);
             for (backend, _) in
                 balancer.servers_of(name).filter(|(b, server)| server.is_serving() && is_last(b))
@@ -135,6 +138,7 @@ impl Guard<'_> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -146,6 +150,7 @@ impl Guard<'_> {
         if self.cluster.balancers.len() == 1 {
             return self.require_downtime("guard", format!("{name} is the only balancer"));
         }
+
         if !self
             .view
             .reachable_balancers()
@@ -156,6 +161,7 @@ impl Guard<'_> {
                 .with_hint("vip-status and lb-stats show what is wrong")
                 .into());
         }
+
         let own_state = self.view.reachable_balancers().find(|(other, _)| *other == name);
         match own_state {
             Some((_, balancer)) if balancer.can_hold_address() && !balancer.keepalived.is_active => {

@@ -362,6 +362,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if let Input::File(path) = &options.file {
         platform.resolve_paths(path.parent().unwrap_or(path));
     }
+
     let entries: Vec<_> = platform.host_entries().collect();
     for term in options.select.iter().flat_map(|selector| selector.unmatched_terms(&entries)) {
         if term.risk >= Risk::SimilarHost && matches!(args.command, Command::Plan(_) | Command::Apply(_)) {
@@ -369,6 +370,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         cli::warn_with_hint(term.message, term.hint);
     }
+
     let sessions = Sessions::new(&options.connection, options.connection.commands_dir(&platform), &entries);
     execute(&args.command, options, &platform, &text, &sessions, &Mutex::new(out))
         .or_else(Failure::into_answer)
@@ -390,11 +392,13 @@ fn execute(
     if selected.is_empty() {
         cli::warn("no host matches --select");
     }
+
     let cluster = Cluster::new(platform, transport);
     let programs = Programs::new(&cluster, &operation, &entries);
     for host in selected.iter() {
         programs.check_placeholders(&host.name)?;
     }
+
     let reporter = Reporter::new(sink);
     let holder = holder_name();
     let roll = Roll {
@@ -406,6 +410,7 @@ fn execute(
         holder: &holder,
         eviction_lock: Mutex::default(),
     };
+
     let name = options.name.as_deref();
     match command {
         Command::Apply(_) => roll.apply(),
@@ -449,21 +454,25 @@ impl RollArgs {
         let timeout = |option: Option<cli::Duration>, seconds: u32| {
             option.map_or(Duration::from_secs(seconds.into()), |timeout| *timeout)
         };
+
         if matches!(max_unavailable, CountOrPercent::Count(0) | CountOrPercent::Percent(0)) {
             return Err(Error::invalid("reading arguments", "--max-unavailable must be more than 0"));
         }
+
         let stdin = self
             .stdin
             .as_ref()
             .map(|input| input.read_text(MAX_INPUT_BYTES))
             .transpose()?
             .unwrap_or_default();
+
         let program = self.step.first().and_then(|program| program.rsplit('/').next());
         // A roll that continues with other drain settings does not repeat its hosts.
         let mut document = platform::without_implied(platform, text);
         if let Some(keys) = document.as_object_mut() {
             keys.retain(|key, _| key != "maintenance");
         }
+
         let inputs = serde_json::json!([
             if self.journal_step.is_empty() { &self.step } else { &self.journal_step },
             stdin,

@@ -83,6 +83,7 @@ impl Operation {
             (false, false) => 2,
         };
         singles.sort_by_key(|host| (rank(host), self.hands_over(host) && Some(host.name.as_str()) == holder));
+
         let (first, balancers) = singles.split_at(singles.partition_point(|host| rank(host) < 2));
         let size = self.max_unavailable.resolve(worker_count).max(1);
         first.chunks(1).chain(workers.chunks(size)).chain(balancers.chunks(1)).map(<[_]>::to_vec).collect()

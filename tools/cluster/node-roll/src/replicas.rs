@@ -63,13 +63,16 @@ fn combine<'a>(
             Err(failure) => return Err(failure),
         }
     }
+
     if copies.is_empty() && !absent.is_empty() {
         return Err(absent.swap_remove(0).1);
     }
+
     let holder = copies.iter().find_map(|stored| stored.holder.clone());
     let journals = copies.into_iter().filter_map(|stored| stored.journal);
     let journal = journals.max_by_key(|journal| (journal.epoch, journal.sequence));
     let reading = Reading { journal, holder, absent };
+
     match reading.unfinished() {
         Some(journal) if journal.cluster != cluster.platform.cluster.name => {
             let reason = format!("the hosts have an unfinished roll of the cluster {}", journal.cluster);
@@ -110,10 +113,12 @@ impl<'a> Replicas<'a> {
                 None => Ok(result),
             }
         })??;
+
         if !has_majority(&reading) {
             let hint = "the lock needs a majority of the control planes, etcd hosts and balancers";
             return Err(reading.absent.swap_remove(0).1.or_hint(hint));
         }
+
         let mut journal = reading.journal.unwrap_or(Journal { is_finished: true, ..Journal::default() });
         journal.version = FORMAT_VERSION;
         journal.epoch += 1;
@@ -142,6 +147,7 @@ impl<'a> Replicas<'a> {
         if journal == state.journal {
             return Ok(());
         }
+
         journal.sequence += 1;
         state.journal = journal.clone();
         let request = Request::WriteJournal { holder: self.holder.to_owned(), journal: Box::new(journal) };
@@ -158,6 +164,7 @@ impl<'a> Replicas<'a> {
                 state.absent.insert((**name).to_owned());
                 last_failure = Some(failure);
             }
+
             match last_failure {
                 Some(failure) if state.absent.len() * 2 >= self.names.len() => {
                     state.absent.clear();
@@ -184,5 +191,6 @@ fn lock_reachable(cluster: &Cluster, names: &[&str], holder: &str) -> Result<Rea
             reply => replies.push((*name, reply)),
         }
     }
+
     combine(cluster, replies.into_iter())
 }

@@ -55,6 +55,7 @@ impl<'a> Reporter<'a> {
             }
             *fields = tagged;
         }
+
         Ok(self.sink.write(&record)?)
     }
 
@@ -84,6 +85,7 @@ impl<'a> Reporter<'a> {
                 None => cli::warn(format!("{host}: {line}")),
             }
         }
+
         for line in outcome.stderr.lines() {
             cli::warn(format!("{host}: {line}"));
         }

@@ -79,6 +79,7 @@ impl<'a> Roll<'a> {
         if checked.due.is_empty() && own_journal.is_none() {
             return conclude(&checked.unreachable);
         }
+
         let view = self.cluster.view("");
         let batches = self.batches(&checked.due, &view);
         let resumed = Some(&active).filter(|active| !active.is_empty());
@@ -89,6 +90,7 @@ impl<'a> Roll<'a> {
                     .emit(None, &RollHost { host: host.name.clone(), batch: position + 1, steps })?;
             }
         }
+
         let is_own = |journal: &Journal| journal.name == self.operation.name;
         if let Err(failure) = self.check_start(&reading, is_own, &checked.due, Some(view)) {
             return self.reporter.step(None, "guard", || Err(failure));
@@ -111,6 +113,7 @@ impl<'a> Roll<'a> {
             }
             Err(failure) => return Err(failure.clone()),
         }
+
         self.reporter.emit(None, &finding)?;
         Ok(Answer::from(result.is_ok()))
     }
@@ -126,6 +129,7 @@ impl<'a> Roll<'a> {
         if let Some(holder) = &reading.holder {
             return Err(Failure::unavailable(LOCKED, format!("another roll is running: {holder}")));
         }
+
         match reading.unfinished() {
             Some(journal) if !is_own(journal) => Err(unfinished_refusal(journal)),
             Some(journal) if !journal.active.is_empty() => {
@@ -150,6 +154,7 @@ impl<'a> Roll<'a> {
             Some(_) if reading.holder.is_some() => RollState::Running,
             Some(_) => RollState::Unfinished,
         };
+
         let status = RollStatus {
             cluster: self.cluster.platform.cluster.name.clone(),
             name: journal.map(|journal| journal.name.clone()),
@@ -176,8 +181,10 @@ impl<'a> Roll<'a> {
         if let Some(journal) = unfinished.as_ref().filter(|journal| journal.name != self.operation.name) {
             return self.yield_to(journal);
         }
+
         let sequence = replicas.read(|journal| journal.sequence);
         let result = self.run(&replicas, unfinished.as_ref());
+
         // A run that was refused at once leaves the journal as it is.
         let has_written = replicas.read(|journal| journal.sequence != sequence && !journal.is_finished);
         if let Err(failure) = &result
@@ -199,6 +206,7 @@ impl<'a> Roll<'a> {
             let schedule = self.reporter.step(None, "guard", || self.schedule(&due, None, timeout))?;
             unreachable.extend(self.run_batches(replicas, schedule)?);
         }
+
         replicas.update(|journal| journal.is_finished = true)?;
         conclude(&unreachable)
     }
@@ -213,6 +221,7 @@ impl<'a> Roll<'a> {
         if name.is_some_and(|name| !journal.belongs_to(name)) {
             return self.reporter.step(None, "guard", || Err(unfinished_refusal(&journal)));
         }
+
         for name in journal.active.keys() {
             match self.host_of_journal(name).and_then(|host| Turn::new(self, &replicas, host).abort()) {
                 Ok(()) => {}
@@ -224,6 +233,7 @@ impl<'a> Roll<'a> {
                 }
             }
         }
+
         replicas.update(|journal| {
             journal.active.clear();
             journal.error = None;
@@ -261,6 +271,7 @@ impl<'a> Roll<'a> {
                 }
             })?;
         }
+
         first_failure(self.cluster.in_parallel(&hosts, |host| Turn::new(self, replicas, host).resume()))?;
         Ok(hosts)
     }
@@ -292,12 +303,14 @@ impl<'a> Roll<'a> {
         let Some(line) = &self.operation.check else {
             return Ok(Checked { due: hosts.to_vec(), unreachable: Vec::new() });
         };
+
         self.reporter.progress(format!("checking {} hosts", hosts.len()));
         let outcomes = self.cluster.in_parallel(hosts, |host| {
             let outcome = self.programs.run_line(&host.name, line);
             self.release(host);
             outcome
         });
+
         let mut checked = Checked::default();
         let mut results = Vec::new();
         for (&host, outcome) in hosts.iter().zip(outcomes) {
@@ -313,6 +326,7 @@ impl<'a> Roll<'a> {
                 }
             }
         }
+
         first_failure(results).map(|()| checked)
     }
 
@@ -344,10 +358,12 @@ impl<'a> Roll<'a> {
             }
             Ok((batches, view))
         })?;
+
         let registered: Vec<Node> =
             self.cluster.retry(timeout, || self.cluster.api("", &ApiRequest::Nodes))?;
         let platform = self.cluster.platform;
         identify::check_same_platform(platform, &registered)?;
+
         let index = NodeIndex::new(&registered);
         let mut nodes = HashMap::new();
         for host in hosts.iter().filter(|host| is_node(host)) {
@@ -355,6 +371,7 @@ impl<'a> Roll<'a> {
             let node = index.find(platform, host).map_err(|refusal| refusal.with_hint(hint))?;
             nodes.extend(node.map(|node| (host.name.as_str(), node.metadata.name.clone())));
         }
+
         let schedule = Schedule { batches, nodes, view };
         self.forecast(&schedule, timeout)?;
         Ok(schedule)
@@ -374,6 +391,7 @@ impl<'a> Roll<'a> {
                     .wait_until_spared(batch, None)
                     .or_else(|failure| self.reporter.step(Some(names[0]), "guard", || Err(failure)))?,
             };
+
             let node_of = |host: &Host| nodes.get(host.name.as_str()).map(String::as_str);
             // All are taken before the batch's first eviction.
             let baselines = self.cluster.in_parallel(batch, |host| self.baselines(node_of(host)));
@@ -386,12 +404,14 @@ impl<'a> Roll<'a> {
                 self.release(host);
                 result
             });
+
             let has_begun = |host: &Host| replicas.read(|journal| journal.active.contains_key(&host.name));
             let results = batch.iter().zip(results).map(|(&host, result)| {
                 if has_begun(host) { result } else { skip_dead_worker(host, result, &mut unreachable) }
             });
             first_failure(results.collect())?;
         }
+
         Ok(unreachable)
     }
 

@@ -99,9 +99,11 @@ impl Session {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
+
         // On a shared connection ssh ends at a hangup even under nohup. It ends by itself when its input closes.
         let mut ssh =
             process::spawn_detached(&mut command).invalid(format!("running {}", options.ssh.display()))?;
+
         // If ssh has ended already, the reader reports why.
         let _ = ssh.stdin.as_mut().map(|stdin| stdin.write_all(&sudo.input()));
         let mut session = Self {
@@ -132,6 +134,7 @@ impl Session {
             Request::Host { timeout } | Request::StopApiServer { grace_period: timeout, .. } => *timeout,
             _ => Duration::ZERO,
         };
+
         // If the writer has ended, the reader ends too.
         let _ = self.requests.send(serde_json::to_string(request).invalid("writing a request")?);
         self.replies.recv_timeout(timeout + REPLY_TIMEOUT).map_err(|error| match error {
@@ -146,6 +149,7 @@ impl Session {
         let stderr = self.stderr.recv_timeout(Duration::from_secs(1)).unwrap_or_default();
         let last_line = stderr.lines().map(str::trim).rfind(|line| !line.is_empty());
         let message = last_line.unwrap_or("ssh ended without a message");
+
         match (status, classify::parse_failure(&stderr)) {
             (Some(SSH_FAILED), Some(error @ (SshError::HostKey | SshError::Auth))) => Failure {
                 hint: classify::hint(error).map(str::to_owned),

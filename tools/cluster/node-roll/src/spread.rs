@@ -22,6 +22,7 @@ pub(crate) fn run(out: &mut Out) -> cli::Result {
     if is_operation_running() {
         return Ok(Answer::Yes);
     }
+
     let client = Config::load(Path::new(kubeadm::ADMIN_CONF))
         .and_then(|config| Client::new(&config))
         .context(format!("reading {}", kubeadm::ADMIN_CONF))?;
@@ -31,6 +32,7 @@ pub(crate) fn run(out: &mut Out) -> cli::Result {
     if returned.is_empty() {
         return Ok(Answer::Yes);
     }
+
     let pods: Vec<Pod> = client.list("/api/v1/pods", "", deadline).context("listing the pods")?;
     let mut has_evicted_all = true;
     for pod in maintenance::spread::pods_to_evict(&pods, &returned) {
@@ -39,6 +41,7 @@ pub(crate) fn run(out: &mut Out) -> cli::Result {
             has_evicted_all = false;
             continue;
         }
+
         let target = pod.spec.node_name.clone();
         let path = Some(pod.path());
         out.emit(&Change {
@@ -50,6 +53,7 @@ pub(crate) fn run(out: &mut Out) -> cli::Result {
             diff: None,
         })?;
     }
+
     Ok(has_evicted_all.into())
 }
 

@@ -26,6 +26,7 @@ impl WorkloadId {
         let hash =
             if owner.kind == "ReplicaSet" { pod.metadata.labels.get("pod-template-hash") } else { None };
         let deployment = hash.and_then(|hash| owner.name.strip_suffix(hash.as_str())?.strip_suffix('-'));
+
         // A daemon set's pod that failed at a shutdown stands for its successor, until the controller replaces it.
         if !pod.is_mirror() && (!pod.is_finished() || pod.is_daemon_set_pod()) {
             Some(Self {
@@ -254,6 +255,7 @@ mod tests {
                 "{before} {now}"
             );
         }
+
         assert_eq!(workload(Some(2), "UU").baseline(), None);
     }
 

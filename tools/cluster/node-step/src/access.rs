@@ -139,6 +139,7 @@ pub(crate) fn record(step: &Step, user: &str, groups: &[String], validity: Durat
     for ConfigMap { metadata, .. } in kubeconfigs(step)?.1 {
         api(step, &["-n", "kube-system", "delete", "--ignore-not-found", "configmap", &metadata.name])?;
     }
+
     let data = json!(Issued {
         user: user.into(),
         groups: groups.join(","),
@@ -166,6 +167,7 @@ fn survey(step: &Step) -> cli::Result<Vec<Access>> {
                 if is_user { issued.user == *name } else { issued.groups.split(',').any(|it| it == name) }
             };
             let holders = issued.iter().map(|map| &map.data).filter(holds);
+
             let count = list.len();
             list.extend(holders.map(|it| Access {
                 user: Some(it.user.clone()),
@@ -177,6 +179,7 @@ fn survey(step: &Step) -> cli::Result<Vec<Access>> {
             }
         }
     }
+
     let has_no_role =
         |map: &ConfigMap| list.iter().all(|access| access.user.as_ref() != Some(&map.data.user));
     let unbound: Vec<_> = issued.into_iter().filter(has_no_role).map(|map| map.data).collect();
@@ -187,6 +190,7 @@ fn survey(step: &Step) -> cli::Result<Vec<Access>> {
         binding: None,
         expires_at: Some(it.expires_at),
     }));
+
     let key = |access: &Access| (access.user.clone(), access.group.clone(), access.binding.clone());
     list.sort_by_cached_key(|access| (key(access), std::cmp::Reverse(access.expires_at.clone())));
     list.dedup_by_key(|access| key(access));
@@ -248,5 +252,6 @@ pub(crate) fn withdraw(step: &mut Step, User { user }: &User) -> Result {
         let finding = step.finding("access-remains", &why, fix).with_current(binding);
         step.out.emit(&finding)?;
     }
+
     if roles.is_empty() { Ok(()) } else { Err(Stop::Status(1)) }
 }

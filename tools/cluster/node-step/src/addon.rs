@@ -63,6 +63,7 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     if args.operation == Operation::Leftovers {
         return report_leftovers(step, &args.name);
     }
+
     let lock = if step.is_apply() {
         Some(
             Retry::new(Duration::from_secs(1), Duration::from_secs(2))
@@ -72,8 +73,10 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     } else {
         None
     };
+
     let _lock = lock.transpose().context("waiting for another run that installs add-ons")?;
     let files = format!("{}/addons", step.dir);
+
     // A copy, since its context gets the namespace.
     let kubeconfig = format!("{files}/kubeconfig");
     step.call(&["install", "-D", "-m", "0600", ADMIN_CONF, &kubeconfig])?;
@@ -99,6 +102,7 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
         Deletion::default().warn_of_unmatched(&args.name, &args.delete_data);
         return Ok(());
     };
+
     deletion.warn_of_unmatched(&args.name, &args.delete_data);
     step.report_change(&format!("add-on {}", args.name), action, diff)?;
     deletion.report(step, &args.name)
@@ -165,6 +169,7 @@ impl Addon<'_, '_> {
             let path = self.file("yaml");
             return Ok(text(&fs::read(&path).invalid(format!("reading {path}"))?));
         }
+
         chart::render(self.step, self.name, self.namespace, &self.file("tgz"), &self.file("values")).map_err(
             |error| {
                 self.refuse(
@@ -289,6 +294,7 @@ impl Addon<'_, '_> {
     fn install(&self, recorded: Option<&Record>) -> Outcome {
         let Installation { digest, release, is_current } = self.installation(recorded)?;
         let is_chart = self.kind() == Kind::Chart;
+
         // A chart may generate values, so it is compared with its own release as long as that is the recorded one.
         let is_release_known = is_current && recorded.is_some_and(|record| !record.release.is_empty());
         let wanted = if is_release_known { release.clone() } else { self.wanted()? };
@@ -329,11 +335,13 @@ impl Addon<'_, '_> {
             .chain(MANAGER)
             .chain(is_forced.then_some("--force-conflicts"))
             .collect();
+
         let mut retry = Retry::new(Duration::from_secs(1), Duration::from_secs(2)).timeout(self.timeout());
         loop {
             let output = self.step.run(&words, input)?;
             let errors = text(&output.stderr);
             let first = errors.lines().find(|line| !line.starts_with("Warning:")).unwrap_or_default();
+
             if output.exit.success() {
                 return Ok(());
             } else if errors.contains("Apply failed with") && errors.contains("conflict") {
@@ -389,6 +397,7 @@ impl Addon<'_, '_> {
         if output.exit.success() {
             return Ok(());
         }
+
         let why = format!("{kind} {name} is not ready after {} s", self.args.seconds);
         let fix = format!("see `kubectl -n {namespace} describe {kind} {name}`");
         Err(self.refuse("addon-ready", &last_lines(&text(&output.stderr), 1), &why, &fix))
@@ -414,6 +423,7 @@ impl Addon<'_, '_> {
         if has_objects(&definitions) {
             self.apply("-", &definitions, true)?;
         }
+
         let values = self.file("values");
         let timeout = format!("--timeout={seconds}s");
         let mut words = vec![
@@ -426,6 +436,7 @@ impl Addon<'_, '_> {
             name,
             &chart,
         ];
+
         words.extend([
             "--reset-values",
             "--values",
@@ -435,10 +446,12 @@ impl Addon<'_, '_> {
             "--wait-for-jobs",
             &timeout,
         ]);
+
         if !self.step.read(&["helm", "version", "--short"])?.starts_with("v3") {
             // By itself, Helm 4 keeps client-side apply for a release of Helm 3, and then refuses to force.
             words.extend(["--server-side=true", "--force-conflicts"]);
         }
+
         let output = self.step.run(&words, "")?;
         if !output.exit.success() {
             let fix = format!("see `helm -n {namespace} status {name}`");
@@ -471,6 +484,7 @@ impl Addon<'_, '_> {
                 deletion: installed.uninstall(&record)?,
             });
         }
+
         if self.step.is_apply() {
             Record::remove_marker(self.name);
         }
@@ -500,6 +514,7 @@ impl Addon<'_, '_> {
         } else {
             deletion.apply(self.step)?;
         }
+
         Record::delete(self.step, self.name)?;
         Ok(deletion)
     }

@@ -53,9 +53,11 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
         dir: args.dir.clone().unwrap_or(documented.dir),
         keep: args.keep.unwrap_or(documented.keep),
     };
+
     if step.mode == Mode::Check {
         return check_schedule(step, &settings.schedule);
     }
+
     let _lock = step.lock()?;
     if settings.schedule == "off" { remove(step) } else { install(step, &settings) }
 }
@@ -82,6 +84,7 @@ fn service_unit(Settings { bin, dir, keep, .. }: &Settings) -> String {
     let mounts = dir.replace('%', "%%");
     let program = quote(&format!("{bin}/etcd-check"));
     let dir = quote(dir);
+
     format!(
         r#"{HEADER}
 [Unit]
@@ -116,6 +119,7 @@ fn install(step: &mut Step, settings: &Settings) -> Result {
             })?;
         }
     }
+
     let running_unit = format!("/run/systemd/units/{TIMER}");
     // A reload also gives a running timer its new schedule.
     if step
@@ -128,6 +132,7 @@ fn install(step: &mut Step, settings: &Settings) -> Result {
             return step.report_change(&running_unit, Action::Update, None);
         }
     }
+
     if !step.unit("is-enabled", TIMER) {
         let link = format!("{UNIT_DIR}/timers.target.wants/{TIMER}");
         step.change(&link, Action::Create, |step| step.call(&["systemctl", "-q", "enable", TIMER]))?;
@@ -150,6 +155,7 @@ fn remove(step: &mut Step) -> Result {
             })?;
         }
     }
+
     Ok(())
 }
 

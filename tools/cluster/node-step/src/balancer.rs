@@ -36,6 +36,7 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
     if let Some(settings) = platform.load_balancing.filter(|settings| settings.ca_file != CA_CERTIFICATE) {
         copy_ca(step, &settings.ca_file)?;
     }
+
     let bin = args.bin.clone().unwrap_or_else(|| step.commands.display().to_string());
     let render = [
         "lb-render",
@@ -48,9 +49,11 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
         "--json",
         "-",
     ];
+
     let rendered = step.run(&render, step.document()?)?;
     pass_on_messages(&rendered, 0)?;
     let files: Vec<FileRecord> = step::records(&rendered.stdout);
+
     // A unit has a file or a drop-in. There is no watcher if keepalived runs the check itself.
     let is_rendered = |unit: &str| files.iter().any(|file| file.path.contains(&format!("/{unit}.service")));
     let drops_watcher = !is_rendered(WATCHER) && exists(&format!("/etc/systemd/system/{WATCHER}.service"));
@@ -60,6 +63,7 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
             "install the package nftables",
         );
     }
+
     let has_selinux = platform.defaults.selinux == Selinux::Configure;
     let options: Vec<_> =
         drops_watcher.then_some("--prune").into_iter().chain(has_selinux.then_some("--selinux")).collect();
@@ -68,6 +72,7 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
     if !step.is_apply() && !plan.exit.success() {
         return step.pass_on(&plan);
     }
+
     pass_on_messages(&plan, 1)?;
     if !plan.exit.success() {
         if !is_rendered(ICMP_FILTER) && step.unit("is-active", ICMP_FILTER) {
@@ -75,6 +80,7 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
         }
         apply_files(step, &options, &input, drops_watcher)?;
     }
+
     let changed: Vec<_> =
         step::records::<Change>(&plan.stdout).into_iter().filter_map(|change| change.path).collect();
     for unit in UNITS.into_iter().filter(|unit| is_rendered(unit)) {
@@ -91,6 +97,7 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
             step.change(&path, Action::Update, |step| step.call(&["systemctl", "-q", "restart", unit]))?;
         }
     }
+
     Ok(())
 }
 
@@ -108,6 +115,7 @@ pub(crate) fn reload_ca(step: &mut Step) -> Result {
             return Err(step::Stop::Status(1));
         }
     }
+
     step.change("/run/systemd/units/haproxy", Action::Update, |step| {
         step.call(&["systemctl", "reload", "haproxy"])?;
         if step.unit("is-active", WATCHER) { step.call(&["systemctl", "restart", WATCHER]) } else { Ok(()) }
@@ -123,6 +131,7 @@ fn copy_ca(step: &mut Step, path: &str) -> Result {
     {
         return Ok(());
     }
+
     if exists(path) && current != written {
         let why = format!("{path} does not hold the cluster's CA, so haproxy may reject the API servers");
         let finding = step.finding("ca-file", &why, &format!("add {CA_CERTIFICATE} to it, or remove it; if it has the issuer of that CA, add load_balancing.ca_file to `accept`"));
@@ -131,6 +140,7 @@ fn copy_ca(step: &mut Step, path: &str) -> Result {
         }
         return Err(finding.into());
     }
+
     step.change(path, if exists(path) { Action::Update } else { Action::Create }, |_| {
         for file in [path, WRITTEN_CA].map(Path::new) {
             file.parent().map(fs::create_dir_all).transpose().context("copying the CA")?;
@@ -145,6 +155,7 @@ fn apply_files(step: &mut Step, options: &[&str], files: &str, drops_watcher: bo
     if drops_watcher {
         step.call(&["systemctl", "-q", "disable", WATCHER])?;
     }
+
     let can_reload = exists(MASTER_SOCKET)
         && exists(KEEPALIVED_PID)
         && ["haproxy", "keepalived"].iter().any(|unit| step.unit("is-active", unit));
@@ -153,6 +164,7 @@ fn apply_files(step: &mut Step, options: &[&str], files: &str, drops_watcher: bo
     } else {
         &[]
     };
+
     let output = step.run(&[&["lb-apply", "apply"], options, reload].concat(), files)?;
     step.pass_on(&output)?;
     step.call(&["systemctl", "daemon-reload"])?;
@@ -163,6 +175,7 @@ fn apply_files(step: &mut Step, options: &[&str], files: &str, drops_watcher: bo
     if drops_watcher && step.unit("is-active", WATCHER) {
         step.call(&["systemctl", "stop", WATCHER])?;
     }
+
     // A container cannot set all of them.
     if let Err(error) = step.read(&["sysctl", "-q", "-p", "/etc/sysctl.d/60-bareplane-lb.conf"]) {
         cli::warn(error.to_string());

@@ -24,6 +24,7 @@ pub(crate) fn definitions(step: &Step, chart: &str) -> cli::Result<String> {
     if names.lines().any(|name| name.contains("/charts/") && has_extension(name, &["tgz"])) {
         return step.read(&["helm", "show", "crds", chart]);
     }
+
     let read = |name| {
         Ok(format!(
             "---\n{}\n",
@@ -60,6 +61,7 @@ pub(crate) fn render(
         name,
         chart,
     ];
+
     // With the cluster, a chart sees its APIs and looks up its own Secrets.
     let with_cluster = step.read(&[&words[..], &["--is-upgrade", "--dry-run=server"]].concat());
     with_cluster.or_else(|_| step.read(&words))
@@ -93,6 +95,7 @@ pub(crate) fn uninstall(step: &Step, name: &str, namespace: &str, seconds: u32, 
                 .and_then(|()| fs::write(format!("{directory}/Chart.yaml"), description))
         };
         write().context("writing an empty chart")?;
+
         step.call(&["tar", "-czf", &archive, "-C", &format!("{}/addons", step.dir), "empty/Chart.yaml"])?;
         drop_pending_revisions(step, name, namespace)?;
         step.call(&[
@@ -106,6 +109,7 @@ pub(crate) fn uninstall(step: &Step, name: &str, namespace: &str, seconds: u32, 
             &archive,
         ])?;
     }
+
     step.call(&["helm", "uninstall", "--ignore-not-found", "--namespace", namespace, &timeout, name])
 }
 

@@ -40,6 +40,7 @@ pub(crate) fn create_ca(step: &mut Step, host: &Host) -> Result {
     if !read_file(CA_CERTIFICATE).is_empty() {
         return Ok(());
     }
+
     step.change(CA_CERTIFICATE, Action::Create, |step| {
         let config = step.run(&["kubeadm-init", "render", "--host", &host.name, "-"], step.document()?)?;
         pass_on_messages(&config, 0)?;
@@ -63,10 +64,12 @@ impl JoinArgs {
         while text(&first.stderr).contains(NODE_EXISTS) && retry.wait(None).is_ok() {
             first = step.run(&words, "")?;
         }
+
         let result = step.pass_on(&first);
         if first.exit != ProcessExit::Code(3) {
             return result;
         }
+
         cli::warn(format!("kubeadm-join {verb} failed: trying once more"));
         let second = step.run(&words, "")?;
         step.pass_on(&second)
@@ -84,9 +87,11 @@ pub(crate) fn apply_manifest(step: &mut Step, Manifest { file }: &Manifest) -> R
             _ => Err(failure(&kubectl("diff"), &output)),
         }
     })?;
+
     if !differs {
         return Ok(());
     }
+
     // The records and the history name the same path in every run.
     let path = file.replacen(&step.dir, RUN_DIR, 1);
     step.change(&path, Action::Update, |step| Ok(with_retries(|| step.read(&kubectl("apply")).map(drop))?))
@@ -104,12 +109,14 @@ pub(crate) fn spread_dns(step: &mut Step) -> Result {
     )?;
     let pods: Vec<_> = pods.lines().filter_map(|line| line.split_once(' ')).collect();
     let [(pod, node), _, ..] = pods[..] else { return Ok(()) };
+
     let template = r#"jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}"#;
     if pods.iter().any(|(_, other)| *other != node)
         || kubectl(step, &["get", "nodes", "-o", template])?.matches("True").count() < 2
     {
         return Ok(());
     }
+
     step.change("placement of CoreDNS", Action::Update, |step| {
         kubectl(step, &["delete", "pod", "--ignore-not-found", "--timeout=1m", pod])?;
         Ok(kubectl(step, &["rollout", "status", "--timeout=3m", "deployment/coredns"]).map(drop)?)

@@ -43,6 +43,7 @@ pub(crate) fn edit(corefile: &str, earlier: &Managed, dns: &Dns) -> Result<Strin
             text += &block;
         }
     }
+
     if managed.has_forwarders && !has_default_server {
         return Err("it has no server block `.:53`");
     }
@@ -76,6 +77,7 @@ fn replace_forward(block: &str, servers: &[SocketAddr]) -> String {
             text += &directive;
         }
     }
+
     text.extend(replacement);
     text + last
 }
@@ -94,6 +96,7 @@ fn split(text: &str) -> Vec<String> {
         depth += line_words.iter().filter(|word| **word == "{").count();
         depth = depth.saturating_sub(line_words.iter().filter(|word| **word == "}").count());
     }
+
     entries
 }
 
@@ -149,6 +152,7 @@ mod tests {
                 );
             }
         }
+
         assert_eq!(edit(STOCK, &Managed::default(), &documents[0]).unwrap(), STOCK);
     }
 

@@ -68,6 +68,7 @@ impl Deletion {
         if objects.is_empty() {
             return Ok(deletion);
         }
+
         // The garbage collector deletes a claim with its owner, such as a database of an operator.
         let reply = with_retries(|| step.read(&["kubectl", "get", "pvc", "-A", "-o", "json"]))?;
         let claims = if reply.trim().is_empty() { Claims::default() } else { parse(&reply)? };
@@ -81,6 +82,7 @@ impl Deletion {
                     .map(|owner| [owner.kind.as_str(), &metadata.namespace, &owner.name])
             })
             .collect();
+
         for line in objects {
             let [_, namespace, name] = split(&line);
             let has_data =
@@ -91,6 +93,7 @@ impl Deletion {
                 (true, false) => deletion.kept.insert(line),
             };
         }
+
         Ok(deletion)
     }
 
@@ -129,6 +132,7 @@ impl Deletion {
         for line in self.plain.iter().chain(&self.named) {
             step.report_change(&format!("{} of add-on {addon}", label(line)), Action::Delete, None)?;
         }
+
         for label in self.kept.iter().map(|line| label(line)) {
             let why = format!("add-on {addon}: {label} stays, since it may hold data");
             let fix = if step.is_apply() {
@@ -139,6 +143,7 @@ impl Deletion {
             let finding = step.finding("data-kept", &why, &fix);
             step.out.emit(&Finding { status: Status::Warn, severity: Severity::Low, ..finding })?;
         }
+
         Ok(())
     }
 

@@ -36,10 +36,12 @@ pub(crate) fn run(step: &mut Step) -> Result {
             "correct the ConfigMap coredns",
         )
     })?;
+
     let settled = Record { managed: Managed::new(&dns), is_pending: false };
     if wanted == current && record == settled {
         return Ok(());
     }
+
     check_servers(step, &dns)?;
 
     if step.is_apply() {
@@ -54,6 +56,7 @@ pub(crate) fn run(step: &mut Step) -> Result {
         }
         write_record(step, &settled)?;
     }
+
     step.report_change("Corefile of CoreDNS", Action::Update, Some(changed_lines(&current, &wanted)))
 }
 
@@ -98,6 +101,7 @@ fn load(step: &Step, corefile: &str) -> cli::Result<()> {
     for (_, pod) in unready {
         kubectl(step, &["delete", "pod", "--ignore-not-found", "--wait=false", pod])?;
     }
+
     for (_, pod) in ready {
         kubectl(step, &["delete", "pod", "--ignore-not-found", "--timeout=1m", pod])?;
         step.read(&[
@@ -110,6 +114,7 @@ fn load(step: &Step, corefile: &str) -> cli::Result<()> {
             "deployment/coredns",
         ])?;
     }
+
     Ok(())
 }
 
@@ -125,6 +130,7 @@ fn check_servers(step: &Step, dns: &Dns) -> Result {
                 .into());
         }
     }
+
     Ok(())
 }
 
@@ -136,6 +142,7 @@ fn answers(server: SocketAddr, zone: &str) -> bool {
         query.push(u8::try_from(label.len()).unwrap_or_default());
         query.extend(label.as_bytes());
     }
+
     // The end of the name, the type SOA, and the class IN.
     query.extend([0, 0, 6, 0, 1]);
 

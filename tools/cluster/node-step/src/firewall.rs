@@ -47,6 +47,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
     if step.mode != Mode::Check {
         rollback::run(step)?;
     }
+
     let platform = &step.required_platform()?;
     let host = platform.host(&step.host).ok_or_else(|| {
         Error::invalid("reading the platform document", format!("no host is called {}", step.host))
@@ -55,6 +56,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
     if step.mode == Mode::Check {
         return firewall.map_or(Ok(()), |firewall| report_closed_services(step, &firewall));
     }
+
     if let Some(firewall) = firewall.as_mut().filter(|firewall| !firewall.untracked_ports.is_empty())
         && has_other_tracking(step)
     {
@@ -62,6 +64,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
         firewall.untracked_ports.clear();
         warn_of_small_table(step)?;
     }
+
     let before = read_file(RULES);
     let after = firewall.as_ref().map_or_default(HostFirewall::script);
     let listing = step.read(&LIST).ok();
@@ -73,6 +76,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
             &Undo::Firewall(if listing.is_some() { before.clone() } else { String::new() }),
         )?;
     }
+
     let is_in_effect = || {
         listing == Some(read_file(LISTING))
             && read_file(UNIT_PATH) == UNIT
@@ -82,6 +86,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
     if before == after && (after.is_empty() || is_in_effect()) {
         return Ok(());
     }
+
     let action = match &firewall {
         None => Action::Delete,
         Some(firewall) => {
@@ -89,9 +94,11 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
             if before.is_empty() { Action::Create } else { Action::Update }
         }
     };
+
     if step.is_apply() {
         install(step, &after)?;
     }
+
     let diff = missing_lines('-', &before, &after) + &missing_lines('+', &after, &before);
     step.report_change(RULES, action, Some(diff).filter(|diff| !diff.is_empty()))
 }
@@ -130,6 +137,7 @@ pub(crate) fn install(step: &Step, rules: &str) -> Result {
         }
         return [UNIT_PATH, LISTING, RULES].into_iter().try_for_each(remove);
     }
+
     write(RULES, rules)?;
     write(UNIT_PATH, UNIT)?;
     step.call(&["systemctl", "-q", "enable", "--now", SERVICE])?;

@@ -46,6 +46,7 @@ fn report_dependencies(step: &mut Step, findings: &str, has_changes: bool) -> Re
     if has_changes && exists("/usr/bin/unattended-upgrade") {
         cli::info("whether unattended upgrades run is left as it is");
     }
+
     Ok(())
 }
 
@@ -54,6 +55,7 @@ fn audit(step: &Step, mut skipped: Vec<String>) -> Result<String> {
     let sysctls = node::REQUIRED_SYSCTLS.iter().map(|parameter| format!("node-{}", parameter.key));
     let modules = node::REQUIRED_MODULES.iter().map(|(name, _)| format!("node-module-{name}"));
     skipped.extend(sysctls.chain(modules).map(|rule| rule.replace(['/', '.', '_'], "-")));
+
     let rules =
         tempfile::NamedTempFile::new_in("/run").and_then(|file| fs::write(&file, EXTRA_RULES).map(|()| file));
     let rules = rules.context("writing the rules")?;
@@ -67,6 +69,7 @@ fn audit(step: &Step, mut skipped: Vec<String>) -> Result<String> {
             .chain(UPDATE_RULES)
             .flat_map(|rule| ["--skip", rule]),
     );
+
     let output = step.run(&words, "")?;
     // os-harden names the findings that remain.
     if !matches!(output.exit, ProcessExit::Code(0 | 1)) {

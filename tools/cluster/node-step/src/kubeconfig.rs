@@ -58,6 +58,7 @@ pub(crate) fn bind(step: &mut Step, Binding { cluster, user, role, namespace }: 
     if role.is_empty() {
         return access::warn_of_other_roles(step, user, "");
     }
+
     for (kind, name) in [("clusterrole", role), ("namespace", namespace)] {
         if !name.is_empty()
             && api(step, &["get", kind, "--ignore-not-found", "-o", "name", "--", name])?.is_empty()
@@ -65,6 +66,7 @@ pub(crate) fn bind(step: &mut Step, Binding { cluster, user, role, namespace }: 
             return invalid(format!("no such {kind}: {name}"));
         }
     }
+
     let name = format!("bareplane:{user}:{role}");
     let (binding, path) = if namespace.is_empty() {
         (vec!["clusterrolebinding", &name], format!("clusterrolebinding/{name}"))
@@ -72,6 +74,7 @@ pub(crate) fn bind(step: &mut Step, Binding { cluster, user, role, namespace }: 
         (vec!["rolebinding", &name, "--namespace", namespace], format!("rolebinding/{namespace}/{name}"))
     };
     access::warn_of_other_roles(step, user, &path)?;
+
     let format = ["--ignore-not-found", "-o", "jsonpath={.roleRef.name} {.subjects[*].name}"];
     let bound = api(step, &[&["get"], &binding[..], &format].concat())?;
     if bound == format!("{role} {user}") {
@@ -80,6 +83,7 @@ pub(crate) fn bind(step: &mut Step, Binding { cluster, user, role, namespace }: 
     if !bound.trim().is_empty() {
         return invalid(format!("the {} {name} exists, but binds: {bound}", binding[0]));
     }
+
     step.target.clone_from(cluster);
     let create = [&["create"], &binding[..], &["--clusterrole", role, "--user", user]].concat();
     step.change(&path, Action::Create, |step| Ok(api(step, &create).map(drop)?))
@@ -93,10 +97,12 @@ pub(crate) fn issue(step: &mut Step, Request { validity, user, groups }: &Reques
     let mut words =
         vec!["kubeadm", "kubeconfig", "user", "--config", "/dev/stdin", "--validity-period", validity];
     words.extend(["--client-name", user].into_iter().chain(groups.iter().flat_map(|group| ["--org", group])));
+
     let kubeconfig = step.feed(&words, &config)?;
     // The file has no name, so the key is gone when this process ends, however it ends.
     let mut file = tempfile::tempfile_in("/run").unavailable("writing to /run")?;
     file.write_all(kubeconfig.as_bytes()).unavailable("writing to /run")?;
+
     let path = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
     let rejection = match api(
         step,

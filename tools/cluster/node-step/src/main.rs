@@ -179,6 +179,7 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         command,
         Command::BackupTimer(_) | Command::Reset(_) | Command::StopBalancer(_) | Command::Bind(_)
     );
+
     match command {
         Command::Sources(call) => call.run(step, sources::check),
         Command::Version(call) => call.run(step, packages::check_version),

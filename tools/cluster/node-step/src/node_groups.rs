@@ -42,6 +42,7 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     if step.is_apply() {
         fs::create_dir_all(MARKER_DIR).context(format!("creating {MARKER_DIR}"))?;
     }
+
     let list = if exists(ADMIN_CONF) { with_retries(|| get(step, "nodes"))? } else { Value::Null };
     let mut nodes: Vec<_> = items(&list["items"]).collect();
     for host in args.names.iter().filter_map(|name| platform.host(name)) {
@@ -51,12 +52,14 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
         let settings = platform.node_settings(host);
         let Some((_, diff)) = merge_patch(node.unwrap_or(&Value::Null), &settings) else { continue };
         let object = format!("node/{}", node.map_or(&*host.name, |node| text(&node["metadata"]["name"])));
+
         if step.mode == Mode::Check {
             if let Some(node) = node {
                 report_evictions(step, &host.name, node, &settings)?;
             }
             continue;
         }
+
         if step.is_apply() {
             // The patch has the version that was read, so it fails if a controller has changed the taints since.
             with_retries(|| match merge_patch(&get(step, &object)?, &settings) {
@@ -68,6 +71,7 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
         }
         step.report_change(&object, Action::Update, Some(diff))?;
     }
+
     let has_others = nodes.iter().any(|node| node["metadata"]["annotations"][ANNOTATION].is_string());
     if step.is_apply() && platform.cluster.node_groups.is_empty() && !has_others {
         fs::remove_dir(MARKER_DIR).context(format!("removing {MARKER_DIR}"))?;
@@ -89,6 +93,7 @@ fn report_evictions(step: &mut Step, host: &str, node: &Value, settings: &NodeSe
             .filter(|pod| is_evicted(pod, taint))
             .map(|pod| format!("{}/{}", text(&pod["metadata"]["namespace"]), text(&pod["metadata"]["name"])))
             .collect();
+
         if !evicted.is_empty() {
             let why =
                 format!("the taint {taint} would evict pods from {host} at once, whatever their budgets say");
@@ -97,6 +102,7 @@ fn report_evictions(step: &mut Step, host: &str, node: &Value, settings: &NodeSe
             step.out.emit(&Finding { target: host.to_owned(), ..finding })?;
         }
     }
+
     Ok(())
 }
 
@@ -141,6 +147,7 @@ fn merge_patch(node: &Value, settings: &NodeSettings) -> Option<(Value, String)>
     };
     let mut labels = Map::new();
     let mut diff = String::new();
+
     for key in before.labels.union(&after.labels) {
         let current = metadata["labels"][key].as_str();
         let wanted = settings.labels.get(key).map(String::as_str);
@@ -150,6 +157,7 @@ fn merge_patch(node: &Value, settings: &NodeSettings) -> Option<(Value, String)>
             diff.extend(wanted.map(|value| format!("+label {key}={value}\n")));
         }
     }
+
     let (removed, mut taints): (Vec<_>, Vec<_>) =
         items(&node["spec"]["taints"]).cloned().partition(|taint| {
             let id = taint_id(taint);
@@ -158,12 +166,14 @@ fn merge_patch(node: &Value, settings: &NodeSettings) -> Option<(Value, String)>
         });
     let kept: Vec<_> = taints.iter().map(parse_taint).collect();
     let added = settings.taints.iter().filter(|taint| !kept.contains(taint));
+
     diff.extend(removed.iter().map(|taint| format!("-taint {}\n", parse_taint(taint))));
     diff.extend(added.clone().map(|taint| format!("+taint {taint}\n")));
     taints.extend(added.map(Taint::to_json));
     if diff.is_empty() && before != after {
         diff = format!("+annotation {ANNOTATION}={}\n", json!(after));
     }
+
     let annotation = if after == Owned::default() { None } else { Some(json!(after).to_string()) };
     let metadata = json!({"resourceVersion": metadata["resourceVersion"], "labels": labels, "annotations": {ANNOTATION: annotation}});
     if diff.is_empty() {

@@ -189,6 +189,7 @@ pub(crate) fn condense(diff: &str) -> String {
         ["diff -u", "--- ", "-  generation: ", "+  generation: "].iter().any(|it| line.starts_with(it))
     };
     let lines = diff.lines().filter(|line| !is_noise(line)).take(MAX_DIFF_LINES);
+
     lines
         .map(|line| {
             match line.strip_prefix("+++ ").and_then(|it| it.split('\t').next()?.rsplit('/').next()) {

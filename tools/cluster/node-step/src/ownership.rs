@@ -51,6 +51,7 @@ impl Addon<'_, '_> {
             .filter(|object| !is_ours(object))
             .map(|object| objects::label(&object.line()))
             .collect();
+
         if !foreign.is_empty() {
             let why = "it lists objects that exist, and that no add-on has created";
             return Err(self.refuse(
@@ -79,6 +80,7 @@ impl Addon<'_, '_> {
         if lines.is_empty() {
             return Ok(Deletion::default());
         }
+
         let mut others = Record::read_all(self.step)?;
         others.remove(self.name);
         let listed = self.listed_by_others()?;
@@ -98,6 +100,7 @@ impl Addon<'_, '_> {
                 unowned.insert(line.clone());
             }
         }
+
         Ok(Deletion { moved, unclaimed, ..Deletion::plan(self.step, unowned, named)? })
     }
 

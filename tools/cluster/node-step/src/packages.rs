@@ -133,6 +133,7 @@ fn compare_versions(step: &mut Step, versions: &Versions, kubelet: Option<String
     if !exists(KUBELET_CONF) && !exists(API_SERVER_MANIFEST) {
         return Ok(());
     }
+
     // If the kubelet was removed, kubeadm still has the version that the node joined with.
     let kubelet = kubelet.or_else(|| program_version(step, "kubeadm"));
     let api_server = api_server_version(&read_file(API_SERVER_MANIFEST)).filter(|it| it != cluster_version);
@@ -147,6 +148,7 @@ fn compare_versions(step: &mut Step, versions: &Versions, kubelet: Option<String
         step.out.emit(&finding.with_current(current).with_expected(node))?;
         result = Err(Stop::Status(1));
     }
+
     result
 }
 
@@ -165,6 +167,7 @@ pub(crate) fn install_kubernetes(step: &mut Step, versions: &Versions) -> Result
     let kubelet =
         if missing.contains(&"kubelet") { program_version(step, "kubelet") } else { Some(wanted.clone()) };
     compare_versions(step, versions, kubelet)?;
+
     if step.is_apply() && !missing.is_empty() {
         let manager = refreshed_manager(step)?;
         install(
@@ -173,6 +176,7 @@ pub(crate) fn install_kubernetes(step: &mut Step, versions: &Versions) -> Result
             &missing.iter().map(|name| manager.kubernetes(name, &version)).collect::<Vec<_>>(),
         )?;
     }
+
     for name in &missing {
         step.report_change(&format!("/usr/bin/{name}"), Action::Create, Some(format!("+{name} {wanted}\n")))?;
     }
@@ -190,6 +194,7 @@ pub(crate) fn install_programs(step: &mut Step, args: &Programs) -> Result {
             missing.push((path, Package::any_version(package.unwrap_or(name))));
         }
     }
+
     let (paths, packages): (Vec<_>, Vec<_>) = missing.into_iter().unzip();
     if step.is_apply() && !packages.is_empty() {
         install(step, &refreshed_manager(step)?, &packages)?;
@@ -202,6 +207,7 @@ pub(crate) fn install_programs(step: &mut Step, args: &Programs) -> Result {
 
 pub(crate) fn install_containerd(step: &mut Step, args: &Containerd) -> Result {
     const PATH: &str = "/usr/bin/containerd";
+
     let _lock = step.lock()?;
     if !args.is_needed(step)? {
         return Ok(());
@@ -209,6 +215,7 @@ pub(crate) fn install_containerd(step: &mut Step, args: &Containerd) -> Result {
     if let Some(finding) = args.check_packaged(step) {
         return Err(finding.into());
     }
+
     let before = containerd_version(step);
     let action = if before.is_some() { Action::Update } else { Action::Create };
     let removed = before.as_ref().map_or_default(|version| format!("-containerd {version}\n"));
@@ -216,6 +223,7 @@ pub(crate) fn install_containerd(step: &mut Step, args: &Containerd) -> Result {
     if !step.is_apply() {
         return step.report_change(PATH, action, diff(args.wanted().unwrap_or_default()));
     }
+
     let manager = refreshed_manager(step)?;
     let offers = manager.offers(&CONTAINERD_PACKAGES).unavailable(CONTEXT)?;
     let package =
@@ -227,6 +235,7 @@ pub(crate) fn install_containerd(step: &mut Step, args: &Containerd) -> Result {
                 return Err(args.finding(step, &why, DOCKER_FIX).into());
             }
         };
+
     install(step, &manager, &[package])?;
     if let Some(after) = containerd_version(step).filter(|after| Some(after) != before.as_ref()) {
         step.report_change(PATH, action, diff(&after.to_string()))?;
@@ -234,6 +243,7 @@ pub(crate) fn install_containerd(step: &mut Step, args: &Containerd) -> Result {
     if args.is_needed(step)? {
         return Err(args.finding(step, "the installed containerd is too old", DOCKER_FIX).into());
     }
+
     // rpm leaves the old daemon running. A node that has joined is restarted by its roll.
     if before.is_some() && !exists(KUBELET_CONF) && step.unit("is-active", "containerd") {
         step.call(&["systemctl", "restart", "containerd"])?;
@@ -264,6 +274,7 @@ pub(crate) fn install(step: &Step, manager: &PackageManager, packages: &[Package
     result
         .and(manager.hold(&names.clone().filter(|name| held.contains(name)).collect::<Vec<_>>()))
         .context(CONTEXT)?;
+
     // Unlike apt's packages, dnf's start nothing at boot.
     if !manager.is_apt() {
         for name in names {

@@ -40,6 +40,7 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     for name in &(&namespaces(step, MARKER)? - &wanted) {
         set_exemption(step, name, false)?;
     }
+
     Ok(())
 }
 
@@ -61,6 +62,7 @@ fn set_exemption(step: &mut Step, name: &str, is_exempt: bool) -> Result {
             ["kubectl", "apply", "--server-side", "--force-conflicts", "--field-manager", MARKER, "-f", "-"];
         with_retries(|| step.feed(&apply, &namespace.to_string()))?;
     }
+
     let diff = format!("{}label {ENFORCE}=privileged\n", if is_exempt { '+' } else { '-' });
     step.report_change(&format!("namespace/{name}"), Action::Update, Some(diff))
 }
@@ -85,6 +87,7 @@ fn report_violations(step: &mut Step, Args { level, exempt, leaving }: &Args) ->
             );
             Finding { status: Status::Unknown, ..finding.with_current(error.to_string()) }
         })?;
+
         for (namespace, pods) in parse_warnings(&warnings) {
             if affected == MARKER && leaving.iter().any(|addon| is_installed_in(step, addon, namespace)) {
                 continue;
@@ -97,6 +100,7 @@ fn report_violations(step: &mut Step, Args { level, exempt, leaving }: &Args) ->
             step.out.emit(&step.finding("pod-security", &why, &fix).with_current(pods.join("; ")))?;
         }
     }
+
     Ok(())
 }
 
@@ -129,5 +133,6 @@ fn parse_warnings(messages: &str) -> Vec<(&str, Vec<&str>)> {
             (None, None) => cli::warn(warning),
         }
     }
+
     namespaces
 }

@@ -27,6 +27,7 @@ fn diff_line(line: &str) -> String {
     if value.len() < MIN_SECRET_BYTES || matches!(value, "true" | "false" | "null") {
         return line.to_owned();
     }
+
     format!("{}{MASK}", &line[..line.len() - value.len()])
 }
 
@@ -36,6 +37,7 @@ pub(crate) fn message(message: &str, values: &Value) -> String {
     collect_spellings(values, &mut secrets);
     secrets.retain(|secret| secret.len() >= MIN_SECRET_BYTES);
     secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+
     let mut message = secrets.iter().fold(message.to_owned(), |text, secret| text.replace(secret, MASK));
     // A type error ends with the value, and the error of a patch has the whole object.
     for introduction in [", got &", "Invalid value: \"{", "Invalid value: \"map["] {

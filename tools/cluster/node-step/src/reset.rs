@@ -60,6 +60,7 @@ pub(crate) fn reset(step: &mut Step, args: &Args) -> Result {
     disable_units(step, [backup_timer::TIMER])?;
     site_secrets::remove_agents(step)?;
     site_secrets::remove_root_kubeconfig(step)?;
+
     let traces = [
         KUBELET_CONF,
         ADMIN_CONF,
@@ -67,13 +68,16 @@ pub(crate) fn reset(step: &mut Step, args: &Args) -> Result {
         "/var/lib/kubelet/config.yaml",
         PENDING,
     ];
+
     if read_file("/etc/kubernetes/manifests/kube-apiserver.yaml").contains(ApiServer::FILES_VOLUME) {
         remove(step, &[ApiServer::FILES_DIR])?;
     }
+
     let has_keys = list("/etc/kubernetes/pki").iter().any(|path| path.rsplit('.').next() == Some("key"));
     if has_keys || traces.into_iter().any(exists) {
         step.change("/etc/kubernetes", Action::Delete, |step| reset_kubeadm(step, args.keep))?;
     }
+
     reset_packet_filter(step)?;
     reset_network(step)?;
     remove(
@@ -156,20 +160,24 @@ fn begin_reset(keep: Keep) -> std::io::Result<()> {
 
 fn reset_kubeadm(step: &Step, keep: Keep) -> Result {
     const RESET: [&str; 3] = ["kubeadm", "reset", "--force"];
+
     if !exists(PENDING) {
         begin_reset(keep).unavailable(format!("writing {PENDING}"))?;
     }
+
     // With a kubeconfig, kubeadm would wait for an API server and an etcd cluster that may be gone.
     delete(step, ADMIN_CONF)?;
     let output = step.run(&RESET, "")?;
     if !output.exit.success() {
         return Err(failure(&RESET, &output).into());
     }
+
     // kubeadm exits with 0 even if it could not remove the containers.
     let log = text(&output.stdout) + &text(&output.stderr);
     if let Some(line) = log.lines().find(|line| line.to_lowercase().contains("failed to remove containers")) {
         return Err(Error::unavailable("running kubeadm", line).into());
     }
+
     let etcd_dir = read_file(&format!("{PENDING}/etcd-dir"));
     if !etcd_dir.trim().is_empty() {
         // A restore leaves the former data beside the member's.
@@ -180,6 +188,7 @@ fn reset_kubeadm(step: &Step, keep: Keep) -> Result {
             }
         }
     }
+
     let saved_ca = format!("{PENDING}/ca.crt");
     if exists(&saved_ca) {
         step.call(&["install", "-D", "-m", "0644", &saved_ca, CA_CERTIFICATE])?;
@@ -205,6 +214,7 @@ fn reset_packet_filter(step: &mut Step) -> Result {
             }
             rules => rules.unwrap_or_default(),
         };
+
         if rules.lines().any(is_cluster_rule) {
             let others: String = rules.split_inclusive('\n').filter(|line| !is_cluster_rule(line)).collect();
             step.change(name, Action::Delete, |step| {
@@ -212,6 +222,7 @@ fn reset_packet_filter(step: &mut Step) -> Result {
             })?;
         }
     }
+
     for (family, table) in [("ip", "kube-proxy"), ("ip", "calico"), ("ip6", "kube-proxy"), ("ip6", "calico")]
     {
         if step.succeeds(&["nft", "list", "table", family, table]) {
@@ -229,6 +240,7 @@ fn reset_network(step: &mut Step) -> Result {
             step.change(&path, Action::Delete, |step| step.call(&["ip", "link", "delete", name]))?;
         }
     }
+
     if exists(CALICO_STATE) {
         // Felix marks its routes with protocol 80. BIRD's routes are Calico's unless the host runs a BIRD of its own.
         let protocols = ["80"].into_iter().chain((!step.has("bird")).then_some("bird"));
@@ -239,11 +251,13 @@ fn reset_network(step: &mut Step) -> Result {
                 step.change(&path, Action::Delete, |step| step.call(&route("flush")))?;
             }
         }
+
         if prints(step, &["ip", "-o", "address", "show", "dev", "tunl0"]) {
             let flush = ["ip", "address", "flush", "dev", "tunl0"];
             step.change("/sys/class/net/tunl0", Action::Update, |step| step.call(&flush))?;
         }
     }
+
     remove(step, &[&CALICO_FILES[..], &["/run/calico", CALICO_STATE]].concat())
 }
 
@@ -261,6 +275,7 @@ mod tests {
         ] {
             assert!(is_cluster_rule(line), "{line}");
         }
+
         for line in [
             ":INPUT DROP [0:0]",
             "-A INPUT -m comment --comment \"for KUBE-API\" -j ACCEPT",

@@ -23,6 +23,7 @@ pub(crate) fn save(step: &mut Step) -> Result {
     if !step.is_apply() {
         return Ok(());
     }
+
     let current: Option<BTreeSet<_>> =
         bindings(step).ok().map(|all| all.iter().flat_map(Binding::grants).collect());
 
@@ -39,6 +40,7 @@ pub(crate) fn review(step: &mut Step) -> Result {
     if !exists(GRANTS) {
         return Ok(());
     }
+
     let before = read_grants()?;
     let is_known = |grant: &String| before.as_ref().is_some_and(|grants| grants.contains(grant));
 

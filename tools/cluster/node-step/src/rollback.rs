@@ -92,6 +92,7 @@ pub(crate) fn run(step: &mut Step) -> Result {
     if !exists(PENDING) {
         return Ok(());
     }
+
     step.change(PENDING, Action::Delete, |step| {
         match serde_json::from_str(&read_file(PENDING)).invalid(format!("reading {PENDING}"))? {
             Undo::Firewall(rules) => firewall::install(step, &rules),

@@ -47,6 +47,7 @@ pub(crate) fn check(step: &mut Step, args: &Args) -> Result {
             }
         }
     }
+
     needed.extend(["haproxy", "keepalived"].into_iter().filter(|name| has_role("lb") && !step.has(name)));
     if !needed.is_empty() && (has_role("control-plane") || has_role("lb")) && !step.has("nft") {
         cli::warn_with_hint(
@@ -57,12 +58,14 @@ pub(crate) fn check(step: &mut Step, args: &Args) -> Result {
     if has_role("monitored") && !step.has("zabbix_agentd") {
         needed.push("zabbix-agent");
     }
+
     if has_role("backed-up") && (has_role("control-plane") || has_role("worker")) && !step.has("restic") {
         needed.push("restic");
     }
     if needed.is_empty() && args.setup.is_empty() {
         return Ok(());
     }
+
     let scratch = tempfile::Builder::new().prefix("sources.").tempdir_in(RUN_DIR).unavailable(RUN_DIR)?;
     // apt reads the keys as an ordinary user, and cp leaves a directory private if it creates it for a missing file.
     for path in ["", "etc", "etc/apt", "etc/pki"].map(|name| scratch.path().join(name)) {
@@ -70,6 +73,7 @@ pub(crate) fn check(step: &mut Step, args: &Args) -> Result {
             .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o755)))
             .unavailable(RUN_DIR)?;
     }
+
     let root = scratch.path().to_string_lossy();
     let mut findings = stage(step, args, &root)?;
     if findings.is_empty() && !needed.is_empty() {
@@ -89,11 +93,13 @@ fn stage(step: &Step, args: &Args, root: &str) -> Result<Vec<Finding>> {
     if args.setup.is_empty() {
         return Ok(Vec::new());
     }
+
     let words = ["repo-setup", "apply", "--root", root, "--host", &args.name].into_iter();
     let words: Vec<_> = words.chain(args.setup.iter().map(String::as_str)).chain(["-"]).collect();
     let output = step.run(&words, step.document()?)?;
     let mut findings: Vec<Finding> = step::records(&output.stdout);
     findings.retain(|finding| finding.check.starts_with("key") && finding.status == Status::Fail);
+
     if findings.is_empty() && !matches!(output.exit, ProcessExit::Code(0 | 1)) {
         let fix = "correct --key, --docker-key and --mirror, or set up the repositories yourself";
         findings.push(step.finding(
@@ -115,6 +121,7 @@ fn query(step: &Step, args: &Args, needed: &[&str], root: &str) -> Result<Vec<Fi
         let finding = step.finding("repository-unavailable", "a package repository cannot be read", fix);
         finding.with_current(cause.replace(root, ""))
     };
+
     let manager = match packages::detect_manager(step) {
         Ok(manager) => manager.with_staged_sources(root.as_ref(), step.platform()?.as_ref()),
         Err(error) => {
@@ -128,6 +135,7 @@ fn query(step: &Step, args: &Args, needed: &[&str], root: &str) -> Result<Vec<Fi
         // /run is small. If the indexes do not fit, the installation will tell.
         _ => return Ok(Vec::new()),
     };
+
     let mut findings = compare(step, args, needed, &offers)?;
     // apt only warns of a repository that it cannot reach.
     if findings.iter().any(Finding::is_failing)
@@ -166,6 +174,7 @@ fn compare(step: &Step, args: &Args, needed: &[&str], offers: &[Offer]) -> Resul
     if needed.contains(&"containerd") {
         findings.extend(compare_containerd(step, &args.containerd, offers, &kubernetes)?);
     }
+
     let (of_kubernetes, others): (Vec<_>, Vec<_>) =
         absent(needed, offers, &kubernetes).into_iter().partition(|name| KUBERNETES_PACKAGES.contains(name));
     if !of_kubernetes.is_empty() {
@@ -180,6 +189,7 @@ fn compare(step: &Step, args: &Args, needed: &[&str], offers: &[Offer]) -> Resul
         ));
         findings.push(finding);
     }
+
     findings.extend(others.into_iter().map(|name| {
         let why = format!("no repository of this host has {name}");
         step.finding("packages", &why, "add the distribution's repository to the host").with_expected(name)
@@ -204,10 +214,12 @@ fn compare_containerd(
             (support != ContainerdSupport::Supported).then(|| warning.with_current(version).with_expected(2))
         );
     }
+
     let or_newer = if args.wanted().is_some() { "" } else { " or newer" };
     let why = format!("no repository of this host has containerd {}{or_newer}", args.minimum());
     let mut finding = args.finding(step, &why, DOCKER_FIX);
     finding.current = offered(None).map(|version| version.to_string());
+
     let id = Machine::running().os_release().context("reading os-release")?.id;
     let directory =
         if ["debian", "ubuntu", "fedora", "rhel"].contains(&id.as_str()) { &id } else { "centos" };

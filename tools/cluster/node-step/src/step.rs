@@ -85,11 +85,13 @@ impl<'a> Step<'a> {
         if !search_path.0.contains(&commands) {
             search_path.0.insert(0, commands.clone());
         }
+
         let path = format!("{}/platform.yaml", args.dir);
         let input = args
             .document
             .clone()
             .or_else(|| if exists(&path) { Some(Input::File(path.into())) } else { None });
+
         Ok(Self {
             out,
             dir: args.dir.trim_end_matches('/').to_owned(),
@@ -171,6 +173,7 @@ impl<'a> Step<'a> {
         {
             cli::warn(format!("writing {HISTORY_FILE}: {error}"));
         }
+
         let target = self.target.clone();
         let path = Some(path.to_owned());
         self.out.emit(&Change { target, path, action, before_sha256: None, after_sha256: None, diff })?;
@@ -193,11 +196,13 @@ impl<'a> Step<'a> {
         if let Some(reason) = process::requested_reason() {
             return Err(Error::unavailable(context, reason));
         }
+
         let program = self.search_path.find(words[0]);
         let mut command =
             Command::new(program.ok_or_else(|| Error::unavailable(&context, "it is not installed"))?);
         command.args(&words[1..]).envs(self.environment.clone());
         command.env("PATH", env::join_paths(&self.search_path.0).invalid(&context)?);
+
         let options = RunOptions {
             input: input.into(),
             max_output_bytes: 256 << 20,

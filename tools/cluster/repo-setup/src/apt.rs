@@ -40,6 +40,7 @@ impl SourceFiles {
                 });
             }
         }
+
         Ok(Self { files })
     }
 
@@ -71,9 +72,11 @@ impl SourceFiles {
         if desired.repository == Repository::Kubernetes {
             self.disable_legacy(report);
         }
+
         let chosen_source = self.select_source(desired, report);
         let signed_by =
             chosen_source.as_ref().and_then(|(_, source)| source.option("signed-by")).map(str::to_owned);
+
         // A key given on the command line must not replace the keys of other repositories.
         let signed_by =
             signed_by.filter(|path| desired.key.is_none() || !self.is_shared(path, machine, desired));
@@ -86,6 +89,7 @@ impl SourceFiles {
             pin::hold_packages(machine, desired, report)?;
             check_signature_version(desired, report);
         }
+
         Ok(blockers)
     }
 
@@ -168,6 +172,7 @@ impl SourceFiles {
         let has_correct_uri =
             |source: &Source| locations(source).iter().any(|uri| is_same_url(uri, &desired.url(Some(uri))));
         candidates.sort_by_key(|(_, source)| (!source.enabled, !has_correct_uri(source)));
+
         let mut candidates = candidates.into_iter();
         let chosen_source = candidates.next();
         for (file_index, source) in candidates.filter(|(_, source)| source.enabled) {
@@ -180,6 +185,7 @@ impl SourceFiles {
             finding.file(&file.path).line(source.line).current(source.uris.join(" "));
             file.sources.disable(&source);
         }
+
         chosen_source
     }
 
@@ -200,14 +206,17 @@ impl SourceFiles {
         };
         let has_suite = (suites == "/" && exact_path(source).is_some())
             || (is_listed(&suites, &source.suites) && is_listed(&components, &source.components));
+
         let is_trusted = source.option("trusted").is_some_and(|value| value.eq_ignore_ascii_case("yes"));
         let keyring = keyring.filter(|keyring| source.option("signed-by") != Some(keyring));
+
         // All fields but the URIs also apply to the other repositories of a stanza.
         if has_foreign_uri(source, desired)
             && (!source.enabled || !has_suite || is_trusted || keyring.is_some())
         {
             return report_shared_stanza("repository-uri", path, source, report);
         }
+
         if !source.enabled {
             report
                 .fail_fixable("repository", "it is disabled")
@@ -216,6 +225,7 @@ impl SourceFiles {
                 .current("Enabled: no");
             sources.enable(source);
         }
+
         let current_uris = locations(source);
         let expected_uris =
             desired.urls(&current_uris, |uri| desired.repository.is_at(uri, &source.components));
@@ -229,6 +239,7 @@ impl SourceFiles {
                 sources.set_suites(source, "/", "");
             }
         }
+
         if !has_suite {
             let current_suite_fields = [source.suites.join(" "), source.components.join(" ")];
             let finding =
@@ -237,12 +248,14 @@ impl SourceFiles {
             finding.want(format!("{suites} {components}").trim());
             sources.set_suites(source, &suites, &components);
         }
+
         if is_trusted {
             let finding =
                 report.fail_fixable("repository-trusted", "an attacker in between could replace packages");
             finding.file(&*path).line(line).current("trusted=yes");
             sources.set_option(source, "trusted", None);
         }
+
         if let Some(keyring) = keyring {
             let reason =
                 "only the repository's own key should be trusted for its packages, not every key apt has";
@@ -251,6 +264,7 @@ impl SourceFiles {
             finding.current = source.option("signed-by").map(str::to_owned);
             sources.set_option(source, "signed-by", Some(keyring));
         }
+
         if *sources == original_sources {
             report
                 .pass("repository", "apt installs packages from it")
@@ -269,6 +283,7 @@ impl SourceFiles {
             if components.is_empty() { components } else { format!("Components: {components}\n") };
         let stanza = format!("Types: deb\nURIs: {uri}\nSuites: {suites}\n{components}Signed-By: {keyring}\n");
         report.fail_fixable("repository", "apt knows no packages of it").file(&path).want(uri);
+
         if let Some(file) = self.files.iter_mut().find(|file| file.path == path) {
             file.sources.push(&stanza);
         } else {
@@ -340,10 +355,12 @@ fn set_up_keyring(
     let default_paths = ["asc", "gpg"].map(|extension| format!("{KEYRINGS_DIR}/{stem}.{extension}"));
     let configured_path =
         signed_by.filter(|configured_path| configured_path.starts_with('/')).map(str::to_owned);
+
     if let Some(key_file) = desired.key {
         let valid_keyring =
             key::validate(&key_file.bytes, &key_file.path, desired.repository, &desired.key_policy, report);
         blockers.has_bad_key |= valid_keyring.is_none();
+
         let Some(keyring) = valid_keyring else {
             return Ok(configured_path.or(Some(default_paths[0].clone())));
         };
@@ -357,6 +374,7 @@ fn set_up_keyring(
         install_key(&path, key::encode_for_path(&path, &keyring, &key_file.bytes), machine, report)?;
         return Ok(Some(path));
     }
+
     if let Some(embedded_key) = signed_by.filter(|embedded_key| embedded_key.contains("-----BEGIN")) {
         // In deb822, a line with a single dot represents an empty line.
         let key_lines: Vec<&str> =
@@ -372,11 +390,13 @@ fn set_up_keyring(
         blockers.has_bad_key |= !is_valid;
         return Ok(None);
     }
+
     if signed_by.is_some() && configured_path.is_none() {
         let reason = "a fingerprint names one of the keys apt trusts for everything";
         report.warn("repository-signed-by", reason).want(&default_paths[0]).fix("give the key with --key");
         return Ok(None);
     }
+
     let paths =
         configured_path.map_or_else(|| default_paths.to_vec(), |configured_path| vec![configured_path]);
     for path in &paths {
@@ -388,6 +408,7 @@ fn set_up_keyring(
         }
         return Ok(Some(path.clone()));
     }
+
     blockers.add_missing_key(desired);
     let fix = format!(
         "fetch {} and give it with --key",
@@ -409,6 +430,7 @@ fn install_key(
         report.pass("key-file", "it is where apt looks for it").file(path);
         return Ok(());
     }
+
     let current_key = installed_bytes
         .as_deref()
         .and_then(|installed_bytes| pki::openpgp::parse(installed_bytes).ok())
@@ -420,6 +442,7 @@ fn install_key(
     } else {
         report.fail_fixable("key-file", "apt checks its packages with it").file(path);
     }
+
     report.desired_entries.push(machine.with_content(path, content));
     Ok(())
 }

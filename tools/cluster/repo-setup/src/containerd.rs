@@ -102,6 +102,7 @@ impl Hold {
                 format!("{major}.[{}][0123456789]", digits_after(minor / 10)),
             ]
         };
+
         let versions = versions.into_iter().chain([format!("[{}]", digits_after(major))]);
         versions
             .filter(|version| !version.contains("[]"))

@@ -45,6 +45,7 @@ impl RepoConfig {
                 files.push(ConfigFile { path, original_text: text.clone(), repos: RepoFile::new(text) });
             }
         }
+
         Ok(Self { files })
     }
 
@@ -67,6 +68,7 @@ impl RepoConfig {
             .as_ref()
             .filter(|(.., repo)| !is_legacy_repo(repo))
             .and_then(|(.., repo)| repo.get("gpgkey"));
+
         // A key given on the command line must not replace the keys of other repositories.
         let gpgkey =
             gpgkey.filter(|url| desired.key.is_none() || !self.is_shared(url, desired)).map(str::to_owned);
@@ -88,6 +90,7 @@ impl RepoConfig {
             let (versions, others): (Vec<&str>, Vec<&str>) =
                 current.into_iter().partition(|entry| containerd::is_version_exclusion(entry));
             let later_versions = hold.later_versions();
+
             if versions == later_versions {
                 let finding = report.pass(containerd::CHECK, "dnf skips later minor versions");
                 finding.file(&*path).line(repo.line).current(hold.pattern());
@@ -178,6 +181,7 @@ impl RepoConfig {
             finding.current(repo.get("baseurl").unwrap_or_default()).reference("kubernetes/release#3524");
             file.repos.set(repo_index, "enabled", "0");
         }
+
         self.find_repos(is_reused).into_iter().next()
     }
 
@@ -192,6 +196,7 @@ impl RepoConfig {
         let has_correct_url =
             |repo: &Repo| base_urls(repo).iter().any(|url| is_same_url(url, &desired.url(Some(url))));
         candidates.sort_by_key(|(.., repo)| (!repo.is_enabled(), !has_correct_url(repo)));
+
         let mut candidates = candidates.into_iter();
         let chosen_repo = candidates.next();
         for (file_index, repo_index, repo) in candidates.filter(|(.., repo)| repo.is_enabled()) {
@@ -220,9 +225,11 @@ impl RepoConfig {
             finding.want(format!("{key}={value}"));
             repos.set(*repo_index, key, value);
         };
+
         if !repo.is_enabled() {
             fix_option("repository", "it is disabled".into(), "enabled", "1");
         }
+
         let current_url = repo.get("baseurl").unwrap_or_default();
         let current_urls = base_urls(repo);
         let urls =
@@ -231,6 +238,7 @@ impl RepoConfig {
             let (check, reason) = desired.url_mismatch(url);
             fix_option(check, reason, "baseurl", &urls.join(" "));
         }
+
         let is_true = |value: &str| ["1", "yes", "true", "on"].contains(&value.to_lowercase().as_str());
         if !repo.get("gpgcheck").is_some_and(is_true) {
             fix_option(
@@ -240,6 +248,7 @@ impl RepoConfig {
                 "1",
             );
         }
+
         if repo.get("gpgkey") != Some(gpgkey) {
             fix_option(
                 "repository-signed-by",
@@ -248,6 +257,7 @@ impl RepoConfig {
                 gpgkey,
             );
         }
+
         let (exclude_option, excluded_packages) = exclusions(repo);
         let is_excluded = |name: &&str| {
             let is_match = |entry: &&str| {
@@ -267,6 +277,7 @@ impl RepoConfig {
             let finding = report.pass("hold", "dnf skips them unless told otherwise").file(&*path);
             finding.line(repo.line).current(excluded_packages.join(" "));
         }
+
         if *repos == original_repos {
             report
                 .pass("repository", "dnf installs packages from it")
@@ -292,6 +303,7 @@ impl RepoConfig {
             "[{id}]\nname={}\nbaseurl={url}\nenabled=1\ngpgcheck=1\ngpgkey={gpgkey}\n{exclude_line}",
             desired.repository.title()
         );
+
         report.fail_fixable("repository", "dnf knows no packages of it").file(&path).want(url);
         match self.files.iter_mut().find(|file| file.path == path) {
             Some(file) => file.repos.push(&section),
@@ -363,6 +375,7 @@ fn set_up_key(
                 .current(remote_key_url)
                 .want(format!("file://{default_path}"));
             finding.fix("give it with --key");
+
             // Each minor version has its key URL inside its own repository.
             let key_url = remote_key_url
                 .strip_suffix(KEY_IN_REPOSITORY)
@@ -382,6 +395,7 @@ fn set_up_key(
             return Ok(format!("file://{path}"));
         }
     };
+
     let valid_keyring = key::validate(key_bytes, origin, desired.repository, &desired.key_policy, report);
     blockers.has_bad_key |= valid_keyring.is_none();
     if let Some(keyring) = valid_keyring {
@@ -397,5 +411,6 @@ fn set_up_key(
             report.desired_entries.push(machine.with_content(path, armoured_key));
         }
     }
+
     Ok(format!("file://{path}"))
 }

@@ -20,12 +20,14 @@ pub(crate) fn is_other_version(
     report: &mut InspectionReport,
 ) -> cli::Result<bool> {
     const ERROR_CONTEXT: &str = "looking for the node's version";
+
     let node_root = NodeRoot::new(&target.root);
     if node_root.stage().context(ERROR_CONTEXT)? == Stage::Uninitialized
         || node_root.is_reset().context(ERROR_CONTEXT)?
     {
         return Ok(false);
     }
+
     let installed_versions = node_root.versions(target.is_live()).context(ERROR_CONTEXT)?;
     // The version pattern is `1.36.3-*`, or `1.36.*` with --minor.
     let mismatched_component =
@@ -33,6 +35,7 @@ pub(crate) fn is_other_version(
             Some(version) => !entry.has_expected_version(version, cluster_version),
             None => !entry.version.starts_with(desired.version_pattern.trim_end_matches('*')),
         });
+
     // rpm's database is not read, so in such a tree the configured repository is the only evidence of a
     // worker's version.
     let mismatched_minor =
@@ -43,6 +46,7 @@ pub(crate) fn is_other_version(
     else {
         return Ok(false);
     };
+
     let finding =
         report.fail(VERSION_CHECK, "this node has joined a cluster with another version of Kubernetes");
     finding.current(current_version).want(desired.version_pattern.trim_end_matches(['-', '.', '*']));

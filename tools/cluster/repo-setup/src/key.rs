@@ -48,6 +48,7 @@ pub(crate) fn validate(
             return None;
         }
     };
+
     let all_keys = || keyring.keys.iter();
     let pinned_keys: Vec<&Key> = all_keys().filter(|key| policy.is_pinned(key)).collect();
     if !policy.pinned_fingerprints.is_empty() && pinned_keys.is_empty() {
@@ -58,6 +59,7 @@ pub(crate) fn validate(
             .want(policy.pinned_fingerprints.join(", "));
         return None;
     }
+
     let is_upstream =
         |key: &Key| repository.upstream_fingerprints().iter().any(|upstream| key.has_fingerprint(upstream));
     if !pinned_keys.is_empty() || all_keys().any(is_upstream) {
@@ -72,6 +74,7 @@ pub(crate) fn validate(
             .current(format_fingerprints(all_keys()))
             .fix("compare it, then pin it in the document's packages.*.fingerprints");
     }
+
     let keys: Vec<&Key> = if pinned_keys.is_empty() { all_keys().collect() } else { pinned_keys };
     if check_expiry(&keys, file, policy, report) { Some(keyring) } else { None }
 }
@@ -79,6 +82,7 @@ pub(crate) fn validate(
 /// Returns whether any of the keys is neither expired nor revoked, and reports their expiry.
 fn check_expiry(keys: &[&Key], file: &str, policy: &KeyPolicy, report: &mut InspectionReport) -> bool {
     const KEY_EXPIRY_REFERENCE: &str = "kubernetes/release#3818";
+
     let valid_keys: Vec<&&Key> =
         keys.iter().filter(|key| !key.is_revoked && !key.is_expired(policy.now)).collect();
     if let Some(signs_until) = valid_keys.iter().map(|key| key.signing_expires_at().unwrap_or(u64::MAX)).max()
@@ -100,8 +104,10 @@ fn check_expiry(keys: &[&Key], file: &str, policy: &KeyPolicy, report: &mut Insp
         } else {
             report.pass("key-expired", "it is good").file(file).current(expiry_date);
         }
+
         return true;
     }
+
     for key in keys {
         let reason = match key.expires_at.filter(|_| !key.is_revoked) {
             Some(expired) => format!("it expired on {}: every update fails", format_date(expired)),
@@ -196,6 +202,7 @@ mod tests {
             let is_valid = check_expiry(&[key], "f", &policy(now), &mut report);
             (is_valid, report.findings[0].finding.status)
         };
+
         let expiring_key = key(Some(100 + EXPIRY_WARNING_SECS), false);
         assert_eq!(status(&expiring_key, 99), (true, Status::Pass));
         assert_eq!(status(&expiring_key, 101), (true, Status::Warn));
@@ -215,6 +222,7 @@ mod tests {
             is_revoked: false,
             can_sign: true,
         }];
+
         let mut report = InspectionReport::new("t", "h");
         assert!(check_expiry(
             &[&key],
@@ -222,6 +230,7 @@ mod tests {
             &KeyPolicy { pinned_fingerprints: Vec::new(), now: 200 },
             &mut report
         ));
+
         let finding = &report.findings[0].finding;
         assert_eq!(finding.status, Status::Warn);
         assert!(finding.why.contains("expired on 1970-01-01"), "{}", finding.why);
@@ -237,6 +246,7 @@ mod tests {
                 && !matches_extension("/k.asc", &binary_keyring)
         );
         assert_eq!(encode_for_path("/k.gpg", &armoured_keyring, ARMOURED_KEY), armoured_keyring.bytes);
+
         assert_eq!(encode_for_path("/k.asc", &armoured_keyring, ARMOURED_KEY), ARMOURED_KEY);
         assert_eq!(
             pki::openpgp::parse(&encode_for_path("/k.asc", &binary_keyring, &binary_keyring.bytes))
@@ -244,6 +254,7 @@ mod tests {
                 .keys,
             armoured_keyring.keys
         );
+
         let two_key_blocks = [ARMOURED_KEY, ARMOURED_KEY].concat();
         let joined_keyring =
             encode_for_path("/k.asc", &pki::openpgp::parse(&two_key_blocks).unwrap(), &two_key_blocks);

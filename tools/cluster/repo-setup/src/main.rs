@@ -305,6 +305,7 @@ impl SetupArgs {
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
+
         let mut report = InspectionReport::new(TOOL, &host.name);
         let mut blockers = Blockers::default();
         if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
@@ -323,11 +324,13 @@ impl SetupArgs {
         blockers: &mut Blockers,
     ) -> cli::Result<()> {
         const ERROR_CONTEXT: &str = "looking at the machine";
+
         let machine = Machine::tree(&self.target.root);
         let distribution = Distribution::detect(self.os.as_deref(), &machine, host)?;
         let mut apt = apt::SourceFiles::load(&machine).context(ERROR_CONTEXT)?;
         let mut dnf = dnf::RepoConfig::load(&machine).context(ERROR_CONTEXT)?;
         apt.check_syntax(report);
+
         for repository in &self.repos {
             let desired_repo = self.desired_repository(*repository, &distribution, platform, host, keys)?;
             if *repository == Repository::Kubernetes && !self.force {
@@ -341,6 +344,7 @@ impl SetupArgs {
                     report,
                 )?;
             }
+
             let setup_result = match distribution.family {
                 Family::RedHat => dnf.set_up(&machine, &desired_repo, report),
                 _ => apt.set_up(&machine, &desired_repo, report),
@@ -349,6 +353,7 @@ impl SetupArgs {
             blockers.has_bad_key |= has_bad_key;
             blockers.missing_keys.extend(missing_keys);
         }
+
         let has_docker = self.repos.contains(&Repository::Docker);
         let facts =
             containerd::Facts::gather(&machine, self.target.is_live(), platform, self.force, has_docker)?;
@@ -357,6 +362,7 @@ impl SetupArgs {
             Some(hold) => pin::hold_containerd(&machine, &hold, report).context(ERROR_CONTEXT)?,
             None => {}
         }
+
         if distribution.family == Family::RedHat {
             dnf.set_proxy(platform, report);
         } else {
@@ -365,8 +371,10 @@ impl SetupArgs {
                 platform.network.proxy.as_ref().map(|it| proxy::apt_settings(&it.url, direct_hosts));
             proxy::check_apt(&machine, settings, report).context(ERROR_CONTEXT)?;
         }
+
         apt.stage_edits(&machine, report);
         dnf.stage_edits(&machine, report);
+
         // Sort by path, so that the plan is easy to read.
         report.desired_entries.sort_by(|a, b| a.path().cmp(b.path()));
         Ok(())
@@ -395,6 +403,7 @@ impl SetupArgs {
                     KubernetesUrl::parse(url).is_none()
                         && !url.starts_with(Repository::Kubernetes.upstream_url())
                 };
+
                 (
                     &keys[1],
                     &self.docker_fingerprint,
@@ -406,9 +415,11 @@ impl SetupArgs {
                 )
             }
         };
+
         if repository == Repository::Docker && distribution.family == Family::Debian {
             distribution.codename()?;
         }
+
         let key_policy =
             KeyPolicy::new(source.filter(|_| pins.is_empty()).map_or(pins, |it| &it.fingerprints).clone());
         Ok(DesiredRepository {
@@ -453,6 +464,7 @@ impl Inspection {
         for finding in &blocking_findings {
             out.emit(*finding)?;
         }
+
         for finding in blocking_findings {
             let file = finding.file.as_deref().unwrap_or(&finding.check);
             cli::warn(format!("refused: {file}: {}", finding.why));

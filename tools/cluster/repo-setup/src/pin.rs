@@ -79,12 +79,14 @@ fn plan_pin(
         .map(|package| package.name)
         .collect();
     let is_held = |name: &&str| held_packages.iter().any(|held| held == name);
+
     // containerd's two packages exclude each other.
     let is_held_by_dpkg = if pin.check == containerd::CHECK {
         pin.packages.iter().any(is_held)
     } else {
         pin.packages.iter().all(is_held)
     };
+
     let current_preferences = machine.read_text(pin.file)?;
     if current_preferences.is_none() && is_held_by_dpkg {
         report
@@ -93,6 +95,7 @@ fn plan_pin(
             .current(pin.packages.join(" "));
         return Ok(());
     }
+
     let desired_preferences = with_pin(current_preferences.as_deref().unwrap_or_default(), pin);
     if current_preferences.as_deref() == Some(&desired_preferences) {
         report.pass(pin.check, "apt stays at the platform's version").file(pin.file).current(pin.version);
@@ -100,6 +103,7 @@ fn plan_pin(
         report.fail_fixable(pin.check, reason).file(pin.file).want(pin.version).reference(reference);
         report.desired_entries.push(machine.with_content(pin.file, desired_preferences.clone()));
     }
+
     // apt ignores files with any other extension.
     let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, extension)| extension == "pref");
     let drop_ins = machine
@@ -125,6 +129,7 @@ fn plan_pin(
             finding.file(&path).current(other_pin).want(pin.version).fix("remove that pin");
         }
     }
+
     Ok(())
 }
 
@@ -138,6 +143,7 @@ fn with_pin(text: &str, Pin { comment, managed_packages, packages, version, .. }
         let packages = field(&text[range.clone()], "Package").unwrap_or_default();
         !packages.is_empty() && packages.split_whitespace().all(|name| managed_packages.contains(&name))
     };
+
     let mut edited_text = text.to_owned();
     let managed_stanzas: Vec<_> = stanzas(text).into_iter().filter(is_managed).collect();
     for (index, range) in managed_stanzas.iter().enumerate().rev() {
@@ -162,6 +168,7 @@ fn conflicting_pin<'a>(stanza: &'a str, Pin { packages, version, .. }: &Pin) -> 
     let is_same = pin
         .strip_prefix("version")
         .is_some_and(|pinned| pinned.trim().starts_with(version.trim_end_matches('*')));
+
     if field(stanza, "Package")?.split_whitespace().any(is_held) && priority >= PIN_PRIORITY && !is_same {
         Some(pin)
     } else {

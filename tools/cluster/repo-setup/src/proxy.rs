@@ -50,6 +50,7 @@ pub(crate) fn with_dnf_proxies<'a>(
             lines.insert(repo.line as usize, format!("# {MARKER}\nproxy={url}\n"));
         }
     }
+
     lines.concat()
 }
 

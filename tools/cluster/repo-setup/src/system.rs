@@ -23,6 +23,7 @@ impl Distribution {
             _ => installed_os,
         };
         let family = os.family();
+
         if family == Family::Other {
             let reason = format!("{} has neither apt nor dnf", os.id);
             let hint = "set it with --os, such as debian-12, ubuntu-24.04, rhel-9";

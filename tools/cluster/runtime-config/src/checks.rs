@@ -63,6 +63,7 @@ pub(crate) fn run(
     };
     let mut checker = Checker { config, machine, desired, release: desired.release, outcome };
     version::check(&mut checker, has_file);
+
     plugins::check(&mut checker);
     types::check(&mut checker);
     daemon::check(&mut checker);
@@ -71,6 +72,7 @@ pub(crate) fn run(
     cni::check(&mut checker);
     images::check_registry(&mut checker);
     images::check_mirror_path(&mut checker);
+
     images::check_snapshotter(&mut checker);
     plugins::check_ignored_sections(&mut checker);
     imports::check(&mut checker);
@@ -158,11 +160,13 @@ impl<'a> Checker<'a> {
         let section = self.config.cri(plugin);
         let deepest = (0..=keys.len()).rev().find_map(|depth| Some((depth, section.get(&keys[..depth])?)));
         let (depth, node) = deepest.unwrap_or((0, section));
+
         // Only `runc` is complete without the file that defines it.
         let is_own_runtime = matches!(keys[..depth], [_, "runtimes", name, ..] if name != "runc");
         if node.file > 0 && (depth == keys.len() || is_own_runtime || self.release.major < 2) {
             return Err(node);
         }
+
         let is_pause_image = keys == images::SANDBOX_KEYS;
         let (mut path, rest) = if node.file == 0 && depth > 0 && (depth == keys.len() || !is_pause_image) {
             (node.keys(), &keys[depth..])

@@ -62,6 +62,7 @@ impl Config {
             .enumerate()
             .map(|(index, file)| Node::new(file.text.root(), index, Vec::new()))
             .collect();
+
         let version = files.iter().rev().find_map(ConfigFile::version).unwrap_or(1);
         let mut daemon = Node::default();
         let mut plugins = Node::default();
@@ -75,6 +76,7 @@ impl Config {
                 }
                 continue;
             }
+
             let file_version = file.version().unwrap_or(1);
             if file_version == 1 {
                 expand_short_name(&mut sections);
@@ -84,6 +86,7 @@ impl Config {
             }
             plugins.merge(sections);
         }
+
         if release.major < 2 {
             plugins.remove(RUNTIME_PLUGIN);
             plugins.remove(IMAGES_PLUGIN);
@@ -95,6 +98,7 @@ impl Config {
         } else if !release.migrates_each_file() && merged_version_before_2_3(&files) == 2 {
             migration::migrate(&mut plugins, release);
         }
+
         for name in [GRPC_PLUGIN, RUNTIME_PLUGIN, IMAGES_PLUGIN] {
             plugins.table(name, &Node::default());
         }

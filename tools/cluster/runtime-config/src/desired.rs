@@ -106,6 +106,7 @@ impl DesiredConfig {
         let name = current.split('@').next().unwrap_or_default();
         let (repository, image) = name.rsplit_once('/').unwrap_or(("", name));
         let is_upstream = repository == UPSTREAM_REGISTRY || FORMER_UPSTREAM_REGISTRIES.contains(&repository);
+
         match (&self.pause, &self.image_repository, self.pause_tag()) {
             (Some(pause), ..) => PauseImage::Required(pause.clone()),
             (None, Some(repository), tag) => {

@@ -51,6 +51,7 @@ pub(crate) fn inspect(machine: &Machine, host: &Host, desired: &DesiredConfig) -
         report.not_applicable("runtime", "no kubelet runs here");
         return Ok(Evaluation::without_text(report, Vec::new()));
     }
+
     let (current_text, current_logins) =
         machine.read_text(CONFIG_FILE)?.as_deref().map(logins::split).unzip();
     let mut evaluation = evaluate(current_text.as_deref(), machine, host, desired)?;
@@ -67,6 +68,7 @@ pub(crate) fn inspect(machine: &Machine, host: &Host, desired: &DesiredConfig) -
             });
         }
     }
+
     managed_files::check_open_files(machine, desired, &mut evaluation.report)?;
     managed_files::check_proxy(machine, desired, &mut evaluation.report)?;
     managed_files::check_mirrors(machine, desired, &evaluation.registry_dir, &mut evaluation.report)?;
@@ -77,6 +79,7 @@ pub(crate) fn inspect(machine: &Machine, host: &Host, desired: &DesiredConfig) -
 /// Returns the block of logins that the file is to have.
 fn check_logins(evaluation: &mut Evaluation, current: &str, desired: &DesiredConfig) -> String {
     const CHECK: &str = "registry-login";
+
     let Evaluation { report, config_text, .. } = evaluation;
     match logins::render(desired, config_text) {
         None => {
@@ -96,6 +99,7 @@ fn check_logins(evaluation: &mut Evaluation, current: &str, desired: &DesiredCon
         }
         Some(_) => {}
     }
+
     current.to_owned()
 }
 
@@ -117,6 +121,7 @@ pub(crate) fn evaluate(
             return Ok(Evaluation::without_text(report, vec![format!("line {line}: {reason}")]));
         }
     };
+
     let check = |text: &TomlText, has_file| -> node::Result<(Outcome, Vec<String>)> {
         let config = Config::load(machine, text.clone(), desired.release)?;
         let outcome = checks::run(&config, has_file, machine, &host.name, desired);
@@ -132,11 +137,13 @@ pub(crate) fn evaluate(
         new_pause_image,
         registry_dir,
     };
+
     if is_legacy && !edits.is_empty() {
         let reason = "configuration version 1 is read but not edited: run `containerd config migrate` first";
         evaluation.edit_errors.push(reason.to_owned());
         return Ok(evaluation);
     }
+
     // One edit at a time, because it may change which sections are in effect.
     let mut applied = Vec::new();
     let mut final_report = None;
@@ -149,6 +156,7 @@ pub(crate) fn evaluate(
         edits = outcome.edits;
         final_report = Some(outcome.report);
     }
+
     match final_report {
         // Resolving a warning is not worth a failure.
         Some(report) if failures(&evaluation.report).is_empty() && !failures(&report).is_empty() => {
@@ -172,6 +180,7 @@ fn apply(edit: &Edit, text: &mut TomlText) -> Result<(), ParseError> {
     fn keys(path: &[String]) -> Vec<&str> {
         path.iter().map(String::as_str).collect()
     }
+
     match edit {
         Edit::SetVersion(version) if text.get(&["version"]).is_some() => {
             text.set(&["version"], &version.to_string())

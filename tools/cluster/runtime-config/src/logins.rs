@@ -17,6 +17,7 @@ pub(crate) fn render(desired: &DesiredConfig, config: &TomlText) -> Option<Strin
         Some(2) => GRPC_PLUGIN,
         _ => "cri",
     };
+
     let mut tables = Vec::new();
     for (registry, login) in &desired.registries {
         let Some(user) = &login.user else { continue };

@@ -251,6 +251,7 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
     if restart && !options.target.is_live() {
         return Err(Error::invalid("reading arguments", "--restart is for the running machine"));
     }
+
     let platform = options.platform()?;
     let _lock = options.target.lock_node()?;
     let release = options.require_release(&platform)?;
@@ -263,17 +264,21 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
             out,
         );
     }
+
     if let Some(finding) = initial_inspection.pull_pause_image()? {
         return plan_apply::report_remaining(0, &[finding], out);
     }
+
     plan_apply::apply(&initial_inspection.tree, &report.desired_entries, keep, out)?;
     let changed_paths = || report.desired_entries.iter().map(DesiredEntry::path);
+
     // The directory of a removed hosts.toml would hide the mirrors of `_default`.
     for directory in
         changed_paths().filter(|path| path.ends_with(managed_files::HOSTS_FILE)).filter_map(Path::parent)
     {
         let _ = initial_inspection.tree.resolve(directory).map(std::fs::remove_dir);
     }
+
     let mut final_inspection = options.inspect(&platform, release, None)?;
     // Any other failure could keep containerd from starting again.
     let is_harmless = |finding: &Finding| {
@@ -282,6 +287,7 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
             "release" | "registry-mirror" | "registry-login" | "proxy" | "open-files"
         )
     };
+
     let can_start = final_inspection.evaluation.report.unfixable_failures().all(is_harmless);
     let needs_restart = || {
         changed_paths()
@@ -298,6 +304,7 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
     {
         return Ok(Answer::No);
     }
+
     final_inspection.inspect_service();
     plan_apply::verify(report, &final_inspection.evaluation.report, out)
 }
@@ -347,6 +354,7 @@ impl ConfigArgs {
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
+
         let machine = Machine::tree(&self.target.root);
         let mut desired_config = DesiredConfig::new(platform, host, release);
         if let Some(path) = &self.registry_secrets {
@@ -355,6 +363,7 @@ impl ConfigArgs {
                 serde_json::from_str(&text).invalid("reading --registry-secrets")?;
             desired_config.parse_registry_cas().context("reading a CA of --registry-secrets")?;
         }
+
         let mut evaluation =
             evaluation::inspect(&machine, host, &desired_config).context("looking at the machine")?;
         let should_verify = self.verify && evaluation::has_kubelet(host) && evaluation.edit_errors.is_empty();

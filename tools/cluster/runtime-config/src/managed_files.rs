@@ -38,10 +38,12 @@ pub(crate) fn check_proxy(
     if desired.proxy_variables.is_empty() {
         return check_file(machine, "proxy", PROXY_FILE, None, report);
     }
+
     let mut text = format!("{HEADER}[Service]\n");
     for (name, value) in &desired.proxy_variables {
         let _ = writeln!(text, "Environment=\"{name}={}\"", value.replace('%', "%%"));
     }
+
     for name in machine.list_with_extension(DROP_IN_DIR, "conf") {
         let path = format!("{DROP_IN_DIR}/{name}");
         let sets_proxy = |line: &str| line.starts_with("Environment") && line.contains("_PROXY=");
@@ -52,6 +54,7 @@ pub(crate) fn check_proxy(
                 .fix("remove it");
         }
     }
+
     check_file(machine, "proxy", PROXY_FILE, Some(text), report)
 }
 
@@ -67,10 +70,12 @@ pub(crate) fn check_mirrors(
             .fail("registry-mirror", format!("the CA of {registry} is neither here nor given"))
             .fix(SECRETS_FIX);
     }
+
     let mut files = BTreeMap::new();
     for name in machine.list_directory(directory) {
         files.extend([HOSTS_FILE, CA_FILE].map(|file| (format!("{directory}/{name}/{file}"), None)));
     }
+
     files.extend(
         registry_files(desired, &certificates, directory).into_iter().map(|(path, text)| (path, Some(text))),
     );
@@ -112,6 +117,7 @@ pub(crate) fn registry_files(
             None
         }
     };
+
     let mirrors = &desired.registry_mirrors;
     let mut files: BTreeMap<_, _> =
         certificates.iter().map(|(host, text)| (ca_path(host), text.clone())).collect();
@@ -128,6 +134,7 @@ pub(crate) fn registry_files(
             // containerd 1.x ignores a file without this table.
             text.push_str("[host]\n");
         }
+
         for (index, url) in urls.iter().enumerate().filter(|(index, url)| !urls[..*index].contains(url)) {
             let separator = if index == 0 { "" } else { "\n" };
             let _ =
@@ -138,9 +145,11 @@ pub(crate) fn registry_files(
                 text.push_str("override_path = true\n");
             }
         }
+
         let name = if registry == "*" { "_default" } else { registry };
         files.insert(format!("{directory}/{name}/{HOSTS_FILE}"), text);
     }
+
     files
 }
 
@@ -173,5 +182,6 @@ fn check_file(
             report.desired_entries.push(machine.with_content(path, text));
         }
     }
+
     Ok(())
 }

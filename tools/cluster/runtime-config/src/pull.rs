@@ -35,10 +35,12 @@ pub(crate) fn failure(
         }
         if output.exit.success() { Some(output.stdout) } else { None }
     };
+
     let stored = ctr(&["--namespace=k8s.io", "images", "list", "--quiet"]).unwrap_or_default();
     if String::from_utf8_lossy(&stored).lines().any(|name| name == image) {
         return Ok(None);
     }
+
     let staged = tempfile::tempdir().context("staging the mirrors")?;
     let staged_dir = staged.path().to_string_lossy();
     let certificates =
@@ -48,16 +50,20 @@ pub(crate) fn failure(
             .and_then(|()| std::fs::write(path, text))
             .context("staging the mirrors")?;
     }
+
     let hosts_dir = if desired.has_hosts_files() { &staged_dir } else { registry_dir };
     let mut args = vec!["--namespace=k8s.io", "images", "pull", "--hosts-dir", hosts_dir];
+
     // Since 2.0, ctr leaves the pull to the daemon, which has the old proxy.
     if desired.release.major >= 2 {
         args.push("--local");
     }
+
     args.push(image);
     if ctr(&args).is_some() {
         return Ok(None);
     }
+
     let messages: Vec<_> = [cri_error.to_string()].into_iter().chain(last_message).collect();
     Ok(Some(messages.join("; ")))
 }

@@ -118,6 +118,7 @@ pub(crate) fn from_binary() -> cli::Result<Option<Release>> {
         return Ok(None);
     };
     let stdout = String::from_utf8_lossy(&output.stdout);
+
     match stdout.split_whitespace().nth(2).map(str::parse) {
         Some(Ok(release)) if output.exit.success() => Ok(Some(release)),
         _ => Err(Error::unavailable(

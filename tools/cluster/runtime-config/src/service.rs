@@ -19,6 +19,7 @@ pub(crate) fn restart_reason(files: &[String], desired: &DesiredConfig) -> Optio
         "failed" | "auto-restart" => return Some("containerd fails to start"),
         _ => {}
     }
+
     // Not every package restarts the service when it is upgraded.
     let process = read_unit_property("MainPID").map_or_default(|pid| format!("/proc/{}", pid.trim()));
     let program = std::fs::read_link(format!("{process}/exe")).ok();
@@ -31,6 +32,7 @@ pub(crate) fn restart_reason(files: &[String], desired: &DesiredConfig) -> Optio
     {
         return Some("containerd runs with another proxy than the platform document has");
     }
+
     let changed_at = files.iter().filter_map(|file| std::fs::metadata(file).ok()?.modified().ok()).max()?;
     if !started_before(changed_at, || read_unit_property("ExecMainStartTimestampMonotonic")) {
         return None;
@@ -92,6 +94,7 @@ pub(crate) fn restart(has_changed_unit: bool, out: &mut Out) -> cli::Result {
         process::run(Command::new("systemctl").arg("daemon-reload"), &options)
             .context("reloading systemd")?;
     }
+
     let mut command = Command::new("systemctl");
     command.args(["restart", "containerd"]);
     let output = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(90)))
@@ -100,6 +103,7 @@ pub(crate) fn restart(has_changed_unit: bool, out: &mut Out) -> cli::Result {
         steps.done("restart")?;
         return Ok(Answer::Yes);
     }
+
     cli::warn_with_hint("containerd did not restart", "`journalctl -u containerd`, or `runtime-config undo`");
     steps.failed("restart", "failed")?;
     Ok(Answer::No)
@@ -129,6 +133,7 @@ mod tests {
             format_micros(time)
         };
         assert!(!started_before(changed_at, || slow_query(monotonic_start + Duration::from_millis(100))));
+
         assert!(started_before(changed_at, || slow_query(
             monotonic_start.saturating_sub(Duration::from_millis(100))
         )));

@@ -76,6 +76,7 @@ impl TomlText {
         if let Some(span) = self.get(path).and_then(Item::span) {
             return self.splice(span, value);
         }
+
         let newline = self.newline();
         match self.insertion_point(path) {
             InsertionPoint::Table { offset, indent, key } => {
@@ -100,6 +101,7 @@ impl TomlText {
                 } else {
                     separator.repeat(2)
                 };
+
                 let section = format!(
                     "{separator}[{}]{newline}{} = {value}{newline}",
                     dotted_key(table),
@@ -152,6 +154,7 @@ impl TomlText {
         let depth = (0..path.len()).rev().find(|n| self.get(&path[..*n]).is_some_and(Item::is_table_like));
         let deepest = depth.unwrap_or_default();
         let mut depth = deepest;
+
         loop {
             let relative_key = dotted_key(&path[depth..]);
             match self.get(&path[..depth]) {
@@ -192,12 +195,14 @@ impl TomlText {
             (None, Some(header)) if !path.is_empty() => (header.end, header.start, "  "),
             _ => return InsertionPoint::Table { offset: 0, indent: String::new(), key },
         };
+
         let line_start = source_text[..start].rfind('\n').map_or(0, |newline| newline + 1);
         let mut indent: String =
             source_text[line_start..start].chars().take_while(|c| c.is_whitespace()).collect();
         if !indent.is_empty() {
             indent.push_str(extra_indent);
         }
+
         match source_text[end..].find('\n') {
             Some(newline) => InsertionPoint::Table { offset: end + newline + 1, indent, key },
             None => {
@@ -320,6 +325,7 @@ mod tests {
         assert_eq!(remove_item("l = [\"a\", \"cri\"] # x\n", "cri"), "l = [\"a\"] # x\n");
         assert_eq!(remove_item("l = [\n  'cri',\n  'b', # B\n]\n", "cri"), "l = [\n  'b', # B\n]\n");
         assert_eq!(remove_item("l = ['cri', 'cri']\n", "cri"), "l = []\n");
+
         let mut text = TomlText::parse("l = ['a', # A\n]\nm = []\n").unwrap();
         text.push(&["l"], "b").unwrap();
         text.push(&["m"], "b").unwrap();

@@ -34,6 +34,7 @@ pub(crate) fn verify(
         );
         return Err(Error::invalid("verifying", reason));
     }
+
     if !is_live && evaluation.config_text.get_strings(&["imports"]).is_some_and(|imports| !imports.is_empty())
     {
         return Err(Error::invalid(
@@ -41,13 +42,16 @@ pub(crate) fn verify(
             "in an image tree, imported files are not where containerd looks",
         ));
     }
+
     let temp_dir = tempfile::tempdir().unavailable("verifying")?;
     let file = temp_dir.path().join("config.toml");
+
     // A relative import would be looked for next to the copy.
     let copy = with_imports(evaluation.config_text.clone(), |pattern| {
         Some(imports::absolute(CONFIG_FILE, pattern, installed_release))
     });
     std::fs::write(&file, copy.as_str()).unavailable("verifying")?;
+
     let mut command = Command::new("containerd");
     command.arg("-c").arg(&file).args(["config", "dump"]);
     let run_options = RunOptions::with_timeout(Duration::from_secs(20));
@@ -60,6 +64,7 @@ pub(crate) fn verify(
         report.fail("verified", "containerd refuses it").file(CONFIG_FILE).current(message);
         return Ok(false);
     }
+
     let dump = String::from_utf8_lossy(&output.stdout);
     // The dump already contains the imported settings.
     let dump = TomlText::parse(dump.as_ref())
@@ -75,6 +80,7 @@ pub(crate) fn verify(
             format!("{} is {current}", finding.check)
         })
         .collect();
+
     if mismatches.is_empty() {
         report.pass("verified", "containerd reads it as intended").file(CONFIG_FILE);
     } else {

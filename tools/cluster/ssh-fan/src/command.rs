@@ -103,6 +103,7 @@ impl Operation for RemoteCommand {
                 None => cli::warn(format!("{}: {line}", result.host)),
             }
         }
+
         for line in result.stderr.as_deref().unwrap_or_default().lines() {
             cli::warn(format!("{}: {line}", result.host));
         }
@@ -145,6 +146,7 @@ fn interpreter_args(first_line: &str) -> Option<Vec<String>> {
         .iter()
         .map(|arg| Path::new(arg).file_name().unwrap_or_default().to_string_lossy())
         .find(|arg| arg != "env" && !arg.starts_with('-'))?;
+
     match interpreter.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
         "sh" | "bash" | "dash" | "ksh" | "zsh" => args.extend(["-s".into(), "--".into()]),
         "python" | "perl" | "ruby" => args.push("-".into()),

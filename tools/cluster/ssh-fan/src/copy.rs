@@ -74,6 +74,7 @@ impl FileCopy {
             };
             collect_files(source, path, &mut Vec::new(), &mut files)?;
         }
+
         let mut total_bytes = 0;
         let mut source_files = Vec::new();
         for (source, path) in files {
@@ -86,6 +87,7 @@ impl FileCopy {
             total_bytes += content.len() as u64;
             source_files.push(SourceFile { sha256: files::sha256_hex(&content), path, mode, content });
         }
+
         let path_list = source_files.iter().map(|item| format!("{}\n", item.path)).collect::<String>();
         Ok(Self {
             files: source_files,
@@ -143,16 +145,19 @@ impl Operation for FileCopy {
         if result.error.is_some() {
             return None;
         }
+
         let Some(outdated_indices) = self.outdated_files(result.stdout.as_deref().unwrap_or_default()) else {
             result.error = Some(SshError::HostFailed);
             result.reason = Some("it did not report which files it has".into());
             return None;
         };
+
         result.stdout = Some(String::new());
         if outdated_indices.is_empty() {
             result.changed = Some(false);
             return None;
         }
+
         self.uploading_hosts.push(host.name.clone());
         Some(Task { command: RECEIVE_SCRIPT.to_owned(), stdin_bytes: self.payload_for(outdated_indices) })
     }
@@ -175,10 +180,12 @@ fn collect_files(
     if !metadata.is_dir() {
         return Err(Error::invalid(context, "neither a file nor a directory"));
     }
+
     let dir_id = (metadata.dev(), metadata.ino());
     if ancestors.contains(&dir_id) {
         return Err(Error::invalid(context, "a link points back to a directory above it"));
     }
+
     ancestors.push(dir_id);
     let entries = fs::read_dir(source).and_then(Iterator::collect::<Result<Vec<_>, _>>).context(&context)?;
     let mut entries: Vec<_> = entries.into_iter().map(|entry| entry.path()).collect();
@@ -187,6 +194,7 @@ fn collect_files(
         let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
         collect_files(&entry, format!("{path}/{name}"), ancestors, files)?;
     }
+
     ancestors.pop();
     Ok(())
 }
@@ -218,6 +226,7 @@ mod tests {
         fs::write(linked_dir.join("file"), "a").unwrap();
         symlink(&linked_dir, source.join("link")).unwrap();
         symlink(&linked_dir, source.join("other")).unwrap();
+
         let paths: Vec<_> = FileCopy::read(std::slice::from_ref(&source), "/to")
             .unwrap()
             .files

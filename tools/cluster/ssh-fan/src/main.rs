@@ -189,6 +189,7 @@ fn run(args: &Cli, out: &mut Out) -> cli::Result {
                 );
                 return Err(error.hint("give the hosts with --hosts FILE"));
             }
+
             let hosts = read_hosts(&common.schedule)?;
             let command = RemoteCommand::new(words, *raw, stdin.as_ref(), *records)?;
             command.check_placeholders(&hosts)?;
@@ -221,9 +222,11 @@ fn read_hosts(schedule: &ScheduleArgs) -> cli::Result<Vec<HostEntry>> {
         }
         None => schedule.hosts.records()?.collect::<cli::Result<_>>()?,
     };
+
     if hosts.is_empty() {
         cli::warn("no hosts given");
     }
+
     let mut names = HashSet::new();
     if let Some(duplicate) = hosts.iter().find(|host| !names.insert(&host.name)) {
         return Err(Error::invalid(
@@ -234,6 +237,7 @@ fn read_hosts(schedule: &ScheduleArgs) -> cli::Result<Vec<HostEntry>> {
     if let Some(results) = &schedule.resume {
         resume::skip_succeeded_hosts(&mut hosts, results)?;
     }
+
     Ok(hosts)
 }
 
@@ -249,6 +253,7 @@ fn run_on_hosts(
     for directory in [&connection.control_path, &connection.output_dir].into_iter().flatten() {
         fs::create_dir_all(directory).context(format!("making {}", directory.display()))?;
     }
+
     let log_dir = tempfile::tempdir().unavailable("making a directory for ssh's messages")?;
     let limit_output = connection.limit_output.unwrap_or(if needs_full_output {
         MAX_RECORD_OUTPUT_BYTES
@@ -278,11 +283,13 @@ fn report_summary(summary: RunSummary) -> cli::Result {
             format!("none of {total_hosts} hosts could be reached"),
         ));
     }
+
     if negative_count > 0 {
         cli::info(format!(
             "{negative_count} of {total_hosts} hosts have changes or findings: see the records"
         ));
     }
+
     let failed_count = summary.failed_count();
     if failed_count > 0 {
         cli::warn(format!(

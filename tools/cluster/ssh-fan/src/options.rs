@@ -101,6 +101,7 @@ impl ConnectionArgs {
             let password = reference.and_then(|text| passwords.get(&text).cloned());
             ways.push(Sudo::new(host, self.become_root, password).map_err(invalid)?);
         }
+
         Ok(ways)
     }
 
@@ -117,6 +118,7 @@ impl ConnectionArgs {
                 None => options.push("ControlMaster=no".to_owned()),
             }
         }
+
         ssh::client::batch_args(*self.connect_timeout, self.accept_new, options)
     }
 }

@@ -14,6 +14,7 @@ const RECORD_PREFIX: &str = r#"{"record":"#;
 pub(crate) fn skip_succeeded_hosts(hosts: &mut Vec<HostEntry>, results: &Input) -> cli::Result<()> {
     let clusters: HashMap<&str, &str> = hosts.iter().map(|host| (&*host.name, &*host.cluster)).collect();
     let mut is_done = HashMap::new();
+
     // With --records, the file also holds records of other types.
     for record in read_results(results)?.iter().filter(|record| record["record"] == "ssh-result") {
         // Read only the required fields, so that results of other releases are accepted.
@@ -24,6 +25,7 @@ pub(crate) fn skip_succeeded_hosts(hosts: &mut Vec<HostEntry>, results: &Input) 
             is_done.insert(host.to_owned(), error.is_null());
         }
     }
+
     hosts.retain(|host| is_done.get(&host.name) != Some(&true));
     Ok(())
 }

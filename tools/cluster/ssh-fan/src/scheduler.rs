@@ -88,6 +88,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         let deadline = schedule.timeout.map(|timeout| Instant::now() + *timeout);
         let summary = RunSummary { total_hosts: hosts.len(), ..RunSummary::default() };
         let buffered = vec![None; hosts.len()];
+
         Self {
             hosts,
             schedule,
@@ -121,6 +122,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
                 if should_stop {
                     waiting_hosts.extend(batch.drain(..));
                 }
+
                 // A host that waits for a retry keeps its concurrency slot.
                 while self.running_sessions.len() + self.retries.len() < usize::from(self.schedule.parallel)
                     && let Some(host_index) = batch.pop_front()
@@ -130,12 +132,14 @@ impl<'a, E: Operation> Scheduler<'a, E> {
                 }
                 self.poll(stop)?;
             }
+
             if self.is_cancelled(stop) || max_failures.is_some_and(|limit| self.summary.error_count > limit) {
                 for host_index in waiting_hosts.drain(..) {
                     self.finish(host_index, session::skipped_result(&self.hosts[host_index]))?;
                 }
             }
         }
+
         Ok(self.summary)
     }
 
@@ -168,6 +172,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         {
             stop.sleep(next_retry_at.saturating_duration_since(Instant::now()));
         }
+
         let ended_sessions = self.running_sessions.wait(stop, next_retry_at);
         let is_cancelled = self.is_cancelled(stop);
         for (due_at, attempt, mut result) in std::mem::take(&mut self.retries) {
@@ -180,6 +185,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
                 self.retries.push((due_at, attempt, result));
             }
         }
+
         let ended_sessions = if stop.is_requested() || self.out.is_closed() {
             ended_sessions
                 .into_iter()
@@ -191,6 +197,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         for (attempt, outcome) in ended_sessions {
             self.handle_outcome(attempt, outcome, stop)?;
         }
+
         Ok(())
     }
 
@@ -206,6 +213,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         let is_cancelled = self.is_cancelled(stop);
         result.tries = attempt.tries;
         result.elapsed_ms = u64::try_from(time_spent.as_millis()).unwrap_or(u64::MAX);
+
         if result.error.is_some_and(classify::is_retryable)
             && attempt.tries <= self.schedule.retry
             && !is_cancelled
@@ -214,11 +222,13 @@ impl<'a, E: Operation> Scheduler<'a, E> {
             self.retries.push((due_at, Attempt { tries: attempt.tries + 1, time_spent, ..attempt }, result));
             return Ok(());
         }
+
         if let Some(task) =
             next_unless_cancelled(self.operation.next_task(host, &mut result), is_cancelled, &mut result)
         {
             return self.start(Attempt { task, time_spent, ..attempt }, stop);
         }
+
         self.commit_output_files(attempt.host_index, &mut result);
         self.finish(attempt.host_index, result)
     }
@@ -246,6 +256,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         self.summary.negative_count += usize::from(self.operation.is_negative_answer(&result));
         self.summary.unreachable_count += usize::from(result.unreachable);
         self.summary.skipped_count += usize::from(result.error == Some(SshError::Skipped));
+
         if let Some(hint) = result.error.and_then(classify::hint)
             && !self.printed_hints.contains(&hint)
         {
@@ -255,6 +266,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
                 hint,
             );
         }
+
         self.progress.update(format!(
             "{} of {} hosts, {} failed",
             self.finished_count,
@@ -265,6 +277,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
             self.operation.emit_result(&result, self.out)?;
             return self.out.flush();
         }
+
         self.buffered_results[host_index] = Some(result);
         while let Some(next_result) = self.buffered_results.get_mut(self.next_to_emit).and_then(Option::take)
         {
@@ -303,6 +316,7 @@ mod tests {
             r#"{"record":"host","cluster":"lab","name":"w1","roles":[],"ip":null,"ip6":null,"interface":null,"priority":null,"bmc":null,"labels":{},"os":null,"kubernetes":"1.36.3","ssh":{"user":null,"port":22,"key":null}}"#,
         )
         .unwrap();
+
         for (next, is_cancelled, continues, error) in [
             (Some(task()), false, true, None),
             (Some(task()), true, false, Some(SshError::Skipped)),

@@ -51,14 +51,17 @@ impl SessionConfig<'_> {
         let mut command = Command::new(&self.connection.ssh);
         command.args(self.connection.ssh_args());
         command.arg("-E").arg(self.log_path(host_index));
+
         let _ = fs::remove_file(self.log_path(host_index));
         let destination = client::destination_args(host, self.connection.ssh_config.as_deref());
         if self.connection.fast_kex {
             command.args(crate::kex::fast_kex_args(&self.connection.ssh, &destination));
         }
+
         command.args(destination);
         let remote_timeout_secs = timeout.as_secs().saturating_add(2);
         command.arg(remote::wrap_command(&task.command, &self.sudo[host_index], remote_timeout_secs));
+
         let sink = |extension: &str| match &self.connection.output_dir {
             Some(directory) => {
                 File::create(directory.join(format!(".{}.{extension}.part", host.name))).map(OutputSink::File)
@@ -114,12 +117,14 @@ impl SessionConfig<'_> {
                 Some(ProcessExit::Code(_)) => Some(SshError::HostFailed),
             }
         };
+
         let has_run = error.is_none_or(|error| !classify::is_connect_failure(error));
         // If ssh logged an error, status 255 is ssh's and not the command's.
         let rc = if matches!(error, None | Some(SshError::HostFailed)) { rc } else { None };
         let truncated = outcome.stdout.omitted_bytes + outcome.stderr.omitted_bytes > 0;
         let (stdout, stdout_base64) = text_or_base64(outcome.stdout);
         let includes_output = has_run && self.connection.output_dir.is_none();
+
         SshResult {
             host: host.name.clone(),
             error,

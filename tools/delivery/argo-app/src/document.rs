@@ -36,6 +36,7 @@ pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>>
             () if app_name.is_empty() => "an application needs a name".to_owned(),
             () => find_unset_field(&document).unwrap_or_default(),
         };
+
         let problem = |message| Problem {
             line: node.line,
             column: node.column,
@@ -47,12 +48,14 @@ pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>>
             problems.push(problem(reason));
             continue;
         }
+
         if document["metadata"]["namespace"].is_null() {
             document["metadata"]["namespace"] = json!(DEFAULT_NAMESPACE);
         }
         if !names.insert(qualified_name(&document)) {
             problems.push(problem(format!("the file has {} twice", qualified_name(&document))));
         }
+
         // A manifest that was exported from a cluster carries these annotations.
         if let Some(annotations) = document["metadata"].get_mut("annotations").and_then(Value::as_object_mut)
         {
@@ -60,6 +63,7 @@ pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>>
         }
         applications.push(document);
     }
+
     if problems.is_empty() { Ok(applications) } else { Err(problems) }
 }
 
@@ -72,6 +76,7 @@ pub(crate) fn find_unset_field(document: &Value) -> Option<String> {
             "a revision is empty or incomplete: is a variable unset? For the default branch, use HEAD".into(),
         );
     }
+
     let mut options =
         spec["syncPolicy"]["syncOptions"].as_array().into_iter().flatten().filter_map(Value::as_str);
     if let Some(option) = options.find(|option| option.ends_with('=')) {
@@ -162,6 +167,7 @@ mod tests {
         {
             assert!(parse_source(unset).unwrap_err()[0].message.contains("is a variable unset?"), "{unset}");
         }
+
         assert!(parse_source("targetRevision: HEAD").is_ok() && parse_source("path: a").is_ok());
     }
 

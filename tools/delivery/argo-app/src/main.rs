@@ -147,6 +147,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 store.validate(&parsed_documents.take())?;
                 Ok(store)
             };
+
             command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
                 let documents = read_applications(input)?;
                 let to_desired = |document: &Value| DesiredObject {
@@ -188,6 +189,7 @@ fn warn_about_sources(document: &Value) {
             "use the registry without oci://, or --repo oci://REGISTRY/CHART with --path .",
         );
     }
+
     if let Some(revision) = document::pinned_write_back_revision(document) {
         cli::warn_with_hint(
             format!(

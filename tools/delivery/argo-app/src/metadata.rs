@@ -117,6 +117,7 @@ pub(crate) fn adopt(object: &mut Value) {
     if recorded_keys(object).is_some() {
         return;
     }
+
     let mut keys = present_keys(object);
     keys.retain(|(section, key)| {
         let field = if section == FINALIZERS { format!("v:{}", json!(key)) } else { format!("f:{key}") };
@@ -147,6 +148,7 @@ pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
     let mut keys = claimed_keys(desired);
     keys.extend(recorded_keys(live).unwrap_or_default());
     keys.extend(BOOKKEEPING_ANNOTATIONS.map(|key| ("annotations".to_owned(), key.to_owned())));
+
     let annotations = desired["metadata"]["annotations"].as_object().into_iter().flat_map(Map::keys);
     keys.extend(
         annotations.filter(|key| is_volatile(key)).map(|key| ("annotations".to_owned(), key.clone())),
@@ -187,6 +189,7 @@ mod tests {
         ]);
         adopt(&mut live_object);
         assert!(is_in_sync(&live_object, &object(&json!({"team": "a"}), &["ours"])));
+
         let merged_object = merge(&live_object, &with_managed_keys(&object(&json!({}), &[])));
         assert_eq!(
             (&merged_object["metadata"]["labels"], finalizers(&merged_object).len()),

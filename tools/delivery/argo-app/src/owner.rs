@@ -34,6 +34,7 @@ fn owner_by_file_annotation(live: &Value, document: &Value) -> Option<String> {
     let is_moved = ["server", "name", "namespace"]
         .iter()
         .any(|key| destination(live, key) != destination(document, key));
+
     let shares_repository =
         sources(live).any(|old| sources(document).any(|new| old["repoURL"] == new["repoURL"]));
     let has_same_owner = live["metadata"]["labels"][OWNER_LABEL].is_string();
@@ -59,6 +60,7 @@ fn owner_by_marker(live: &Value, document: &Value) -> Option<String> {
         let reference_field = |key: &str| reference[key].as_str().unwrap_or_default();
         return Some(format!("the {} {}", reference_field("kind"), reference_field("name")));
     }
+
     OWNER_MARKERS.into_iter().find_map(|(section, key, kind)| {
         let marker = live[section][key].as_str().filter(|marker| document[section][key] != *marker)?;
         // A tracking ID is APPLICATION:GROUP/KIND:NAMESPACE/NAME.
@@ -108,6 +110,7 @@ mod tests {
         assert!(
             find_foreign_owner(&live_application, &application_from("blog.yaml", "blog", "prod")).is_some()
         );
+
         assert_eq!(
             find_foreign_owner(&live_application, &application_from("renamed.yaml", "charts", "prod")),
             None

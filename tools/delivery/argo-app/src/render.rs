@@ -106,6 +106,7 @@ impl FromStr for Source {
             if text.is_empty() {
                 return Err(format!("{key} is empty: is a variable unset? If not, leave it out"));
             }
+
             match key.as_str() {
                 "repo" => source.repo = text,
                 "path" => source.path = Some(text),
@@ -120,6 +121,7 @@ impl FromStr for Source {
                 }
             }
         }
+
         if source.repo.is_empty() {
             return Err("a source needs a repo".to_owned());
         }
@@ -143,6 +145,7 @@ impl Source {
                 source_fields.insert(key.to_owned(), value.as_str().into());
             }
         }
+
         if !self.values.is_empty() {
             source_fields.insert("helm".to_owned(), json!({"valueFiles": self.values}));
         }
@@ -161,6 +164,7 @@ impl RenderArgs {
             reference: None,
             values: self.values.clone(),
         };
+
         let mut metadata = json!({"name": self.name, "namespace": self.namespace});
         if let Some(name) = &self.owner {
             metadata["labels"] = json!({owner::OWNER_LABEL: name});
@@ -170,9 +174,11 @@ impl RenderArgs {
                 self.annotations.iter().map(|(name, text)| (name.clone(), text.as_str().into()));
             metadata["annotations"] = annotations.collect::<Map<_, _>>().into();
         }
+
         if self.cascade {
             metadata["finalizers"] = json!([CASCADE_FINALIZER]);
         }
+
         let mut spec = json!({"project": self.project});
         if self.sources.is_empty() {
             spec["source"] = primary_source.to_json();
@@ -180,10 +186,12 @@ impl RenderArgs {
             let all_sources = std::iter::once(&primary_source).chain(&self.sources);
             spec["sources"] = all_sources.map(Source::to_json).collect();
         }
+
         spec["destination"] = match &self.dest_name {
             Some(name) => json!({"name": name, "namespace": self.dest_namespace}),
             None => json!({"server": self.dest_server, "namespace": self.dest_namespace}),
         };
+
         let mut sync_policy = Map::new();
         if let Some(options) = &self.auto_sync {
             let policy_keys = [(AutoSyncOption::Prune, "prune"), (AutoSyncOption::Selfheal, "selfHeal")];
@@ -192,12 +200,14 @@ impl RenderArgs {
                 enabled_options.map(|(_, name)| ((*name).to_owned(), true.into())).collect::<Map<_, _>>();
             sync_policy.insert("automated".to_owned(), enabled_options.into());
         }
+
         if !self.sync_options.is_empty() {
             sync_policy.insert("syncOptions".to_owned(), json!(self.sync_options));
         }
         if !sync_policy.is_empty() {
             spec["syncPolicy"] = sync_policy.into();
         }
+
         let manifest = json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata, "spec": spec});
         document::find_unset_field(&manifest)
             .map_or(Ok(manifest), |reason| Err(Error::invalid("reading arguments", reason)))
@@ -216,12 +226,14 @@ impl RenderArgs {
                 errors.push(format!("`{name}` is not a valid name: use lower-case letters, digits and -"));
             }
         }
+
         let paths = self.path.iter().chain(self.sources.iter().filter_map(|source| source.path.as_ref()));
         for path in paths.filter(|path| path.is_empty() || path.starts_with('/')) {
             errors.push(format!(
                 "`{path}` is not a folder in a repository: use . for the root, or a path such as shop/api"
             ));
         }
+
         let references: Vec<_> =
             self.sources.iter().filter_map(|source| source.reference.as_deref()).collect();
         let files = self.values.iter().chain(self.sources.iter().flat_map(|source| &source.values));
@@ -239,6 +251,7 @@ impl RenderArgs {
                 errors.push(format!("{file}: no source has ref={name}"));
             }
         }
+
         if errors.is_empty() { Ok(()) } else { Err(Error::invalid_all("reading arguments", errors)) }
     }
 }
@@ -298,6 +311,7 @@ mod tests {
         assert!(error_for(r"--path a --values \$own/v.yaml").contains("needs none"));
         assert!(error_for("--path /a").contains("`/a` is not a folder"));
         assert!(error_for("--path a --namespace Argo").contains("`Argo` is not a valid name"));
+
         for unset in [
             "--revision v",
             "--values a.yaml,",
@@ -309,6 +323,7 @@ mod tests {
                 "{unset}"
             );
         }
+
         for invalid in [
             "repo=u,path=a,revision=",
             "path=a",

@@ -81,6 +81,7 @@ impl ApplicationStore {
                 result => result.context(self.error_context())?,
             }
         }
+
         if errors.is_empty() { Ok(()) } else { Err(Error::invalid_all("judging documents", errors)) }
     }
 
@@ -183,6 +184,7 @@ impl ObjectServer for ApplicationStore {
             }
             Some(patch)
         };
+
         self.created.remove(name);
         if self.update(name, build_patch)?.is_none() {
             let stored =
@@ -209,6 +211,7 @@ impl ObjectServer for ApplicationStore {
                 Some(json!({"metadata": {"finalizers": finalizers}}))
             }
         };
+
         let Some((live_object, meta)) = self.update(name, without_cascade)? else { return Ok(()) };
         if is_set {
             cli::warn(format!("{name}: removing the set without its applications, which keep running"));
@@ -219,6 +222,7 @@ impl ObjectServer for ApplicationStore {
             Err(error) if error.is_not_found() => return Ok(()),
             result => result.context(format!("removing {name}"))?,
         }
+
         // The set stays until the garbage collector has released its applications.
         let deadline = self.request_deadline();
         while is_set && self.get(name)?.is_some_and(|(_, meta)| meta.optional.deletion_timestamp.is_some()) {
@@ -230,6 +234,7 @@ impl ObjectServer for ApplicationStore {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+
         Ok(())
     }
 
@@ -249,6 +254,7 @@ impl ObjectServer for ApplicationStore {
         if let Some(file) = &self.file {
             annotated_document["metadata"]["annotations"][metadata::FILE_ANNOTATION] = file.as_str().into();
         }
+
         let Some(live) = live else { return Ok(annotated_document) };
         let refuse = |reason: String, fix: &str| {
             Err(RefusedChange { name: name.to_owned(), reason, fix: Some(fix.to_owned()) })
@@ -262,6 +268,7 @@ impl ObjectServer for ApplicationStore {
                 "change it there, or use another name; to take it over, see Owners in argo-app(1)",
             );
         }
+
         let mut merged_object = metadata::merge(live, &annotated_document);
         merged_object["spec"] = desired["spec"].clone();
         Ok(merged_object)
@@ -277,6 +284,7 @@ impl ObjectServer for ApplicationStore {
             Some((resource_and_namespace(&entry.name).1, owner))
         });
         let desired_names: BTreeSet<_> = desired.iter().map(|entry| &entry.name).collect();
+
         let mut findings = Vec::new();
         for (namespace, owner) in owner_scopes.collect::<BTreeSet<_>>() {
             let query =
@@ -291,6 +299,7 @@ impl ObjectServer for ApplicationStore {
                     Err(error) if !is_in_file && (error.is_not_found() || error.is_denied()) => continue,
                     objects => objects.context(self.error_context())?,
                 };
+
                 // A set's template may pass the label on to its applications.
                 let left_over_names = owned_objects
                     .iter()
@@ -300,6 +309,7 @@ impl ObjectServer for ApplicationStore {
                 findings.extend(left_over_names.map(|name| rule.pass_if(&name, false)));
             }
         }
+
         Ok(findings)
     }
 
@@ -363,6 +373,7 @@ fn without_empty_fields(value: &Value) -> Value {
         Value::Object(fields) => !fields.is_empty() || ["automated", "clusters"].contains(&key),
         Value::Number(_) => true,
     };
+
     match value {
         Value::Object(fields) => {
             // These maps hold user data, so an empty value is significant.
@@ -377,6 +388,7 @@ fn without_empty_fields(value: &Value) -> Value {
                 "matchLabels",
                 "input",
             ];
+
             let normalize = |key: &str, value| {
                 if verbatim_keys.contains(&key) { Value::clone(value) } else { without_empty_fields(value) }
             };
@@ -420,6 +432,7 @@ mod tests {
         let written_spec = json!({"source": {"helm": {"valueFiles": [], "skipCrds": false}}, "ignoreDifferences": [],
             "syncPolicy": {"automated": {"prune": false}, "syncOptions": null}});
         assert_eq!(without_empty_fields(&written_spec), json!({"syncPolicy": {"automated": {}}}));
+
         for significant in [
             json!({"automated": {"enabled": false}}),
             json!({"revisionHistoryLimit": 0}),

@@ -225,6 +225,7 @@ impl Application {
         let failed_resources = synced_resources.filter(|resource| {
             resource.status == "SyncFailed" || ["Failed", "Error"].contains(&resource.hook_phase.as_str())
         });
+
         let mut bad_resources: Vec<BadResource> = degraded_resources.collect();
         for failure in failed_resources.map(|resource| resource.to_bad_resource(&resource.message)) {
             if bad_resources

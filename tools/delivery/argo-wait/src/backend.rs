@@ -145,6 +145,7 @@ impl Backend {
                 let body = request.to_server_body(name.namespace.as_deref()).to_string();
                 let request =
                     Request::new("POST", &url).header("content-type", "application/json").body(body);
+
                 client.send_once(&request, |response| match response.error_for_status() {
                     Err(http_client::Error::Status { text, .. })
                         if text.contains("another operation is already in progress") =>
@@ -255,6 +256,7 @@ fn get_from_server(client: &ApiClient, name: &AppName, extra_param: &str) -> Res
         query_string(&[extra_param, &namespace_param(name.namespace.as_deref())])
     );
     let request = Request::get(&client.url_of(&path));
+
     client.send_with_retries(&request, |response| {
         if response.status() != 403 {
             return response.error_for_status()?.json(MAX_RESPONSE_BYTES).map(Some);

@@ -54,6 +54,7 @@ pub(crate) fn find(client: &Client, app: &Application, deadline: Instant) -> Vec
         cli::warn_with_hint("the degraded resources are in another cluster", HINT);
         return Vec::new();
     }
+
     let mut found = Vec::new();
     let mut unread = None;
     let mut apis = BTreeMap::new();
@@ -64,6 +65,7 @@ pub(crate) fn find(client: &Client, app: &Application, deadline: Instant) -> Vec
             Err(error) => unread = Some(format!("reading {} {}: {error}", resource.kind, resource.name)),
         }
     }
+
     if let Some(message) = unread
         .or_else(|| if found.is_empty() { Some("no resource reports a failure".to_owned()) } else { None })
     {
@@ -86,6 +88,7 @@ fn read_status(
     if !apis.contains_key(&api) {
         apis.insert(api.clone(), client.get(&api, deadline)?);
     }
+
     let mut kinds = apis[&api].resources.iter().filter(|known| known.kind == resource.kind);
     let Some(plural) = kinds.find_map(|known| known.name.strip_suffix("/status")) else {
         return Ok(Status::default());

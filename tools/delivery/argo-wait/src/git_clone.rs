@@ -65,14 +65,17 @@ impl GitClone {
         if !self.ensure_commit(actual) {
             return CommitRelation::Other;
         }
+
         let is_ancestor = |first, second| self.git_succeeds(&["merge-base", "--is-ancestor", first, second]);
         let is_later = is_ancestor(requested, actual);
+
         // Argo CD stays at an older commit only if the application has the `manifest-generate-paths`
         // annotation.
         let is_candidate = is_later || files.is_annotated && is_ancestor(actual, requested);
         if !is_candidate {
             return CommitRelation::Other;
         }
+
         let paths = files.paths.iter().map(String::as_str);
         let diff_args = ["--glob-pathspecs", "diff-tree", "-r", "--quiet", requested, actual, "--"];
         match self.git(&diff_args.into_iter().chain(paths).collect::<Vec<_>>()) {
@@ -125,6 +128,7 @@ mod tests {
             assert!(output.exit.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
             String::from_utf8(output.stdout).unwrap().trim().to_owned()
         };
+
         git(&["init", "--quiet"]);
         let mut hashes = Vec::new();
         for (number, files) in commits.iter().enumerate() {
@@ -137,6 +141,7 @@ mod tests {
             git(&["commit", "--quiet", "--message", "x"]);
             hashes.push(git(&["rev-parse", "HEAD"]));
         }
+
         (dir, hashes)
     }
 
@@ -145,6 +150,7 @@ mod tests {
         if !test_support::has_programs(&["git"]) {
             return;
         }
+
         let (dir, hashes) = repository(&[&["api/a", "web/a"], &["api/a"], &["web/a"], &["api/b"]]);
         let mut git_clone = GitClone::open(dir.path().to_owned(), &hashes).unwrap();
         let mut relation = |requested: usize, actual: usize, is_annotated| {
@@ -155,6 +161,7 @@ mod tests {
             [relation(1, 2, false), relation(1, 3, false), relation(1, 0, false)],
             [CommitRelation::Equivalent, CommitRelation::Replaced, CommitRelation::Other]
         );
+
         // With annotated paths, an older commit with the same files is equivalent too.
         assert_eq!(
             [relation(2, 1, false), relation(2, 1, true), relation(2, 0, true)],

@@ -174,9 +174,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     } else {
         Backend::log_in(args.url.iter().map(Url::to_string).collect(), &args.access, &run_context)?
     };
+
     if args.conditions.revisions.iter().any(String::is_empty) {
         return Err(Error::invalid("reading arguments", "--revision is empty"));
     }
+
     let commits: Vec<_> =
         args.conditions.revisions.iter().filter(|revision| is_commit(revision)).cloned().collect();
     let git_clone = args.clone.clone().map(|dir| GitClone::open(dir, &commits)).transpose()?;

@@ -120,6 +120,7 @@ fn outdated_status(app: &Application) -> Option<&'static str> {
     if app.has_uncompared_sources() {
         return Some("Argo CD has not read the changed source yet");
     }
+
     let hydrator = app.spec.source_hydrator.as_ref()?;
     let hydration = app.status.source_hydrator.current_operation.as_ref();
     let is_hydrated = hydration.is_some_and(|hydration| hydration.phase == "Hydrated");
@@ -154,6 +155,7 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     {
         return Progress::Pending(reason.to_owned());
     }
+
     let needs_sync = conditions.sync || !conditions.revisions.is_empty();
     let last_operation = conditions.release_operation(app);
     if let Some(last_operation) = last_operation
@@ -163,6 +165,7 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     {
         return Progress::Failed(format!("its sync failed: {}", last_operation.message));
     }
+
     let has_arrived = conditions.matches_revisions(app, &revisions);
     // While hooks and earlier waves run, the health is still that of the previous release.
     let is_deployed =
@@ -171,6 +174,7 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     if conditions.health && status.health.status == "Degraded" && is_deployed {
         return Progress::Degraded(status.health.message.clone());
     }
+
     let revision_text = describe_revisions(app);
     let describe = |text: &str| kebab_case(text).unwrap_or_else(|| "not known yet".to_owned());
     if !has_arrived {
@@ -297,6 +301,7 @@ mod tests {
         );
         change["operation"] = json!({"sync": {}});
         assert!(matches!(progress(NEW_COMMIT, &change), Progress::Pending(_)));
+
         // The operation failed before it had a sync result.
         let early_failure = json!({"status": {"operationState": {"phase": "Error", "syncResult": null, "operation": {"sync": {"revision": NEW_COMMIT}}}}});
         assert!(matches!(progress(OLD_COMMIT, &early_failure), Progress::Failed(_)));
@@ -404,6 +409,7 @@ mod tests {
             evaluate(&app(OLD_COMMIT, &combined), &conditions(""))
         };
         assert!(matches!(with(json!({})), Progress::Failed(_)));
+
         for change in [
             json!({"status": {"sync": {"status": "OutOfSync", "revision": NEW_COMMIT}}}),
             json!({"metadata": {"annotations": {"argocd.argoproj.io/refresh": "normal"}}}),
@@ -425,6 +431,7 @@ mod tests {
                 &conditions(""),
             )
         };
+
         assert_eq!(with_helm(json!({"valueFiles": [], "skipCrds": false})), Progress::Reached);
         assert!(matches!(
             with_helm(json!({"parameters": [{"name": "tag", "value": "2"}]})),
@@ -451,6 +458,7 @@ mod tests {
             )
         };
         assert!(matches!(evaluate(&oci_app("1.4.0"), &conditions("1.5.0")), Progress::Pending(_)));
+
         assert_eq!(evaluate(&oci_app("1.5.0"), &conditions("1.5.0")), Progress::Reached);
         assert_eq!(evaluate(&oci_app("1.5.0"), &conditions("sha256:5b1d")), Progress::Reached);
         assert!(
@@ -476,6 +484,7 @@ mod tests {
                 Progress::Failed("hydration failed: no chart".to_owned())
             );
         }
+
         assert!(matches!(hydrated("12345678", "Failed", OLD_COMMIT), Progress::Pending(_)));
     }
 }

@@ -159,6 +159,7 @@ impl Application {
                 .map(|hydration| (hydration.dry_commit.clone(), hydration.hydrated_commit.clone()))
                 .collect();
         }
+
         // The spec may already name the next tag.
         let compared = self.status.sync.compared_to.list();
         let sources = if compared.is_empty() { self.spec.sources.list() } else { compared };
@@ -189,6 +190,7 @@ impl Application {
                 value_files.filter(|path| !path.contains("://")).map(|path| resolve_path(&source.path, path)),
             );
         }
+
         if paths.iter().any(String::is_empty) {
             paths.clear();
         }
@@ -213,6 +215,7 @@ fn resolve_path(dir: &str, path: &str) -> String {
             part => parts.push(part),
         }
     }
+
     parts.join("/")
 }
 
@@ -233,6 +236,7 @@ mod tests {
         let paths = ["api/chart", "api/chart/prod.yaml", "api/common/v.yaml", "all.yaml"];
         assert_eq!(manifest_paths(&app).paths, paths);
         app["metadata"] = json!({"annotations": {"argocd.argoproj.io/manifest-generate-paths": ".;/base"}});
+
         let annotated_paths = manifest_paths(&app);
         assert_eq!(
             (annotated_paths.paths, annotated_paths.is_annotated),

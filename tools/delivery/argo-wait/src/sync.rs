@@ -35,6 +35,7 @@ impl<'a> SyncRequest<'a> {
                 body["sourcePositions"] = (1..=revisions.len()).collect();
             }
         }
+
         body
     }
 

@@ -81,6 +81,7 @@ impl<'a> Tracker<'a> {
         if !matches!(progress, Progress::Degraded(_)) {
             self.degraded_since = None;
         }
+
         let is_reached = progress == Progress::Reached;
         let (error, reason) = match (progress, replaced_commit) {
             (Progress::Pending(_), Some((requested, replacement))) => (
@@ -96,6 +97,7 @@ impl<'a> Tracker<'a> {
                 (has_expired.then_some("degraded"), format!("it is degraded: {reason}"))
             }
         };
+
         if let Some(error) = error {
             if let Backend::Cluster(client, run_context) = self.backend
                 && error == "degraded"
@@ -103,6 +105,7 @@ impl<'a> Tracker<'a> {
             {
                 record.bad_resources = crate::degraded::find(client, app, run_context.deadline);
             }
+
             cli::warn(format!(
                 "{}: {}{}",
                 self.target,
@@ -114,6 +117,7 @@ impl<'a> Tracker<'a> {
         } else if is_reached {
             self.verdict = Some(Answer::Yes);
         }
+
         self.pending_reason = with_error_conditions(app, reason);
         self.emit_if_changed(record, out)
     }
@@ -148,6 +152,7 @@ impl<'a> Tracker<'a> {
             SyncState::Due if self.conditions.has_arrived(app) => {}
             _ => return Ok(None),
         }
+
         let is_synced = app.status.sync.status == "Synced";
         let is_served = self.conditions.release_operation(app).is_some_and(|operation| {
             ["Running", "Terminating"].contains(&operation.phase.as_str())
@@ -157,10 +162,12 @@ impl<'a> Tracker<'a> {
             self.sync = SyncState::NotNeeded;
             return Ok(None);
         }
+
         let request = SyncRequest::new(app, !self.conditions.revisions.is_empty(), self.args.prune);
         if app.operation.is_some() || !self.backend.sync(&self.name, &request)? {
             return pending("another sync is in progress");
         }
+
         self.sync = SyncState::Requested(last_operation);
         pending("its sync has not started")
     }
@@ -177,6 +184,7 @@ impl<'a> Tracker<'a> {
                 app.status.operation_state.iter().flat_map(OperationState::revisions).collect(),
             )
         };
+
         let mut replaced_commit = None;
         for actual in current_revisions.iter().chain(&last_synced) {
             for requested in
@@ -193,6 +201,7 @@ impl<'a> Tracker<'a> {
                 }
             }
         }
+
         replaced_commit
     }
 

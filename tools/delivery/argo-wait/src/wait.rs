@@ -74,6 +74,7 @@ impl<'a> Waiter<'a> {
                             break;
                         }
                     }
+
                     if let Some(verdict) = tracker.verdict {
                         return Ok(verdict);
                     }
@@ -89,10 +90,12 @@ impl<'a> Waiter<'a> {
                 Some(None) => wake_at = Some(self.missing_deadline),
                 None => {}
             }
+
             // Back off while watches keep ending immediately.
             short_watches = if started_at.elapsed() < POLL_BACKOFF.1 { short_watches + 1 } else { 0 };
             self.pause(short_watches, wake_at);
         }
+
         let target = tracker.target.clone();
         self.report_timeout(&target, vec![&mut tracker], out)
     }
@@ -120,6 +123,7 @@ impl<'a> Waiter<'a> {
                     } else {
                         format!("{namespace}/{name}")
                     };
+
                     listed_names.insert(app_name.clone());
                     let tracker = trackers
                         .entry(app_name.clone())
@@ -128,6 +132,7 @@ impl<'a> Waiter<'a> {
                         tracker.update(app, self.git_clone.as_mut(), out)?;
                     }
                 }
+
                 trackers.retain(|name, tracker| {
                     let is_gone = !listed_names.contains(name) && tracker.verdict.is_none();
                     if is_gone {
@@ -138,6 +143,7 @@ impl<'a> Waiter<'a> {
                     }
                     !is_gone
                 });
+
                 if trackers.len() < usize::from(self.args.min_apps) {
                     if Instant::now() >= self.missing_deadline {
                         let reason = format!(
@@ -154,9 +160,11 @@ impl<'a> Waiter<'a> {
                     ));
                 }
             }
+
             polls += 1;
             self.pause(polls, wake_at);
         }
+
         let has_failure = trackers.values().any(|tracker| tracker.verdict == Some(Answer::No));
         let pending = trackers.values_mut().filter(|tracker| tracker.verdict.is_none()).collect();
         match self.report_timeout(selector, pending, out) {
@@ -211,6 +219,7 @@ impl<'a> Waiter<'a> {
         if self.run_context.stop.is_requested() {
             return Err(Error::unavailable(context, self.run_context.stop.reason()));
         }
+
         let mut reasons = Vec::new();
         for tracker in pending {
             tracker.emit_timeout(out)?;
@@ -218,6 +227,7 @@ impl<'a> Waiter<'a> {
                 if tracker.target == subject { String::new() } else { format!("{}: ", tracker.target) };
             reasons.push(format!("{prefix}{}", tracker.pending_reason));
         }
+
         let reason = if reasons.is_empty() {
             "too few applications have these labels".to_owned()
         } else {

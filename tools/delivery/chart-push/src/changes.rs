@@ -33,9 +33,11 @@ impl Git<'_> {
             "--",
             path,
         ])?;
+
         let diff = String::from_utf8(diff)
             .ok()
             .filter(|text| text.len() <= MAX_DIFF_BYTES && !text.contains("\nBinary files "));
+
         Ok(Change {
             target: repository.to_owned(),
             path: Some(path.to_owned()),

@@ -25,8 +25,10 @@ pub(crate) fn find_rejection<'a>(
     if requests.is_empty() {
         return Ok(None);
     }
+
     let edited_files = essential_changes(git, edit)?;
     let target_tip = git.fetch(target, History::Full)?;
+
     // Usually one fetch gets all commits. If it fails, `fetch_head` retries each.
     let commits: Vec<_> = requests.iter().filter_map(commit_id).collect();
     let has_commits = !commits.is_empty() && git.fetch_revisions(&commits).is_ok();
@@ -41,6 +43,7 @@ pub(crate) fn find_rejection<'a>(
             warnings.push(format!("not compared with the closed {}: its commits are gone", request.web_url));
             continue;
         };
+
         let proposed_files: HashSet<_> = git.changed_files(&[&base, &head])?.into_iter().collect();
         let mut repeated_files = Vec::new();
         let mut is_contained = true;
@@ -55,6 +58,7 @@ pub(crate) fn find_rejection<'a>(
                 repeated_files.push(file.as_str());
             }
         }
+
         if is_contained {
             return Ok(Some(request));
         }
@@ -66,6 +70,7 @@ pub(crate) fn find_rejection<'a>(
             ));
         }
     }
+
     warnings.into_iter().for_each(cli::warn);
     Ok(None)
 }
@@ -93,6 +98,7 @@ fn fetch_head(git: &Git, request: &MergeRequest) -> Result<Option<String>, Failu
             Err(_) => {}
         }
     }
+
     Ok(None)
 }
 
@@ -113,6 +119,7 @@ fn essential_changes(git: &Git, edit: [&str; 2]) -> Result<Vec<(String, Changes)
         }
         essential.push((file, changed_lines(&before, &after)));
     }
+
     Ok(if essential.is_empty() { all } else { essential })
 }
 
@@ -155,16 +162,19 @@ fn line_hashes(content: &[u8]) -> Changes {
             hashes.insert(hasher.hash_one(text));
             continue;
         }
+
         document += u64::from(line.starts_with(b"---"));
         // A list may have the same indentation as its key.
         let depth = 2 * (line.len() - line.trim_ascii_start().len()) + usize::from(text.starts_with(b"- "));
         while parents.last().is_some_and(|(parent_depth, _)| *parent_depth >= depth) {
             parents.pop();
         }
+
         let hash = hasher.hash_one((parents.last().map_or(document, |(_, hash)| *hash), text));
         parents.push((depth, hash));
         hashes.insert(hash);
     }
+
     hashes
 }
 

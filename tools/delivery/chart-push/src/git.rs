@@ -243,9 +243,11 @@ impl Git<'_> {
             }
             None => self.local_command(args),
         };
+
         self.transport.apply(&mut git, &self.dir).map_err(|error| {
             FailureReason::unavailable("git", format!("saving the CA certificates: {error}"))
         })?;
+
         // Keep SSH from prompting too, unless the user has configured an askpass program.
         if std::env::var_os("SSH_ASKPASS").is_none() {
             git.env("SSH_ASKPASS", "false").env("SSH_ASKPASS_REQUIRE", "force");
@@ -274,9 +276,11 @@ impl Git<'_> {
             stdout: OutputSink::Capture(MAX_OUTPUT_BYTES),
             stderr: OutputSink::Capture(MAX_OUTPUT_BYTES),
         };
+
         processes.start((), process_spec, &self.run_context.stop).map_err(|error| {
             FailureReason::new("missing", error.kind(), cli::normalize_message(&error.to_string()))
         })?;
+
         match processes.wait(&self.run_context.stop, None).pop() {
             Some(((), output)) if output.exit != Some(ProcessExit::TimedOut) => Ok(output),
             Some(_) => Err(FailureReason::unavailable(

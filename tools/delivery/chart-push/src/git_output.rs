@@ -42,12 +42,14 @@ pub(crate) fn parse_push(success: bool, stdout: &str, stderr: &str) -> Result<Pu
     if success {
         return Ok(PushResult::Accepted);
     }
+
     let rejection = stdout.lines().find_map(|line| line.strip_prefix("!\t")?.rsplit('\t').next());
     let Some(rejection) = rejection else { return Err(classify_error(stderr)) };
     let reason = rejection.split_once('(').map_or(rejection, |(_, reason)| reason.trim_end_matches(')'));
     if RACE_REASONS.iter().any(|race| reason.starts_with(race)) {
         return Ok(PushResult::LostRace(reason.to_owned()));
     }
+
     let remote_messages = stderr.lines().filter_map(|line| line.strip_prefix("remote:")).map(str::trim);
     let remote_messages: Vec<_> = remote_messages.filter(|line| !line.is_empty()).collect();
     let reason = if remote_messages.is_empty() {
@@ -58,6 +60,7 @@ pub(crate) fn parse_push(success: bool, stdout: &str, stderr: &str) -> Result<Pu
     if SERVER_ERRORS.iter().any(|pattern| reason.contains(pattern)) {
         return Err(FailureReason::unavailable("unreachable", reason));
     }
+
     Ok(PushResult::Rejected(reason))
 }
 
@@ -72,6 +75,7 @@ pub(crate) fn classify_error(stderr: &str) -> FailureReason {
         "Host key verification failed",
         "not allowed to",
     ];
+
     const NOT_FOUND_ERRORS: [&str; 7] = [
         "couldn't find remote ref",
         "does not appear to be a git repository",
@@ -81,6 +85,7 @@ pub(crate) fn classify_error(stderr: &str) -> FailureReason {
         "does not exist",
         "dubious ownership",
     ];
+
     let mentions = |patterns: &[&str]| patterns.iter().any(|pattern| stderr.contains(pattern));
     let message = error_summary(stderr);
     if mentions(&AUTH_ERRORS) {
@@ -89,6 +94,7 @@ pub(crate) fn classify_error(stderr: &str) -> FailureReason {
     if mentions(&NOT_FOUND_ERRORS) {
         return FailureReason::invalid("not_found", message);
     }
+
     if mentions(&["certificate"]) {
         return FailureReason::invalid("certificate", message).hint("give its CA certificate with --ca-file");
     }

@@ -47,6 +47,7 @@ pub(crate) fn query(filter: Filter) -> String {
         State::Open => ("opened", ""),
         State::Rejected => ("closed", "&order_by=updated_at&per_page=100"),
     };
+
     let branch = |key: &str, name: Option<&str>| {
         name.map_or_default(|name| format!("&{key}={}", percent_encode(name, "")))
     };

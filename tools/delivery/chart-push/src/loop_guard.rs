@@ -91,8 +91,10 @@ impl Pipeline {
             let commit = variable("CI_MERGE_REQUEST_SOURCE_BRANCH_SHA").unwrap_or(commit);
             return Some(Self { commit, trigger });
         }
+
         let commit = variable("GIT_COMMIT")?;
         let is_rebuild = variable("GIT_PREVIOUS_COMMIT").is_some_and(|previous| previous == commit);
+
         // The EnvInject plugin sets this variable.
         let trigger = match variable("BUILD_CAUSE").as_deref() {
             _ if is_rebuild || variable("TAG_NAME").is_some() => Trigger::Other,
@@ -119,6 +121,7 @@ impl Pipeline {
             .unwrap_or_default()
             .saturating_sub(Duration::from_secs(commit_unix_secs));
         let has_same_files = log_fields.next() == Some(&edit.files_hash);
+
         // Early releases did not record the command.
         let has_same_command = log_fields.next().is_none_or(|command| command == edit.command_hash);
         let repeats: u32 = log_fields.next().and_then(|repeats| repeats.parse().ok()).unwrap_or_default();
@@ -167,6 +170,7 @@ mod tests {
         for source in ["schedule", "web", "api", "trigger", "pipeline", "chat"] {
             assert_eq!(gitlab_verdict(&format!("CI_PIPELINE_SOURCE={source}")), FIRST_PUSH, "{source}");
         }
+
         assert_eq!(gitlab_verdict("CI_PIPELINE_SOURCE=push CI_COMMIT_TAG=v2"), FIRST_PUSH);
         assert_eq!(gitlab_verdict("CI_PIPELINE_SOURCE=push CI_COMMIT_BRANCH=release"), FIRST_PUSH);
     }

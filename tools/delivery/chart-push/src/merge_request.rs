@@ -65,6 +65,7 @@ impl<'a> MergeRequestClient<'a> {
             let reason = "a merge request needs GitLab or Gitea, not a folder";
             return Err(Error::invalid("reading arguments", reason).hint("give its address with --api"));
         };
+
         let options = server.tls.client_options(&server.proxy)?;
         let token = match &server.token {
             Some(source) => Some(http_options::bearer_token(source)?),
@@ -75,6 +76,7 @@ impl<'a> MergeRequestClient<'a> {
             .api
             .as_ref()
             .map(|api| if api.ends_with(GITEA_API_PATH) { Forge::Gitea } else { Forge::GitLab });
+
         Ok(Self {
             client: client.with_stop(&run_context.stop),
             api,
@@ -180,6 +182,7 @@ impl<'a> MergeRequestClient<'a> {
         if let Some(existing) = open_requests.into_iter().next() {
             return Ok((existing, false));
         }
+
         let (title, description) = title_and_description(message);
         let url = self.url(self.forge.get());
         let created = if self.forge.get() == Some(Forge::Gitea) {

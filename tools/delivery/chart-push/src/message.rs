@@ -28,6 +28,7 @@ impl Template {
         if is_literal {
             return Ok(Self { text: text.to_owned(), placeholders: &[] });
         }
+
         for (name, _) in text.split('{').skip(1).filter_map(|rest| rest.split_once('}')) {
             let is_placeholder =
                 !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_');
@@ -38,6 +39,7 @@ impl Template {
                 ));
             }
         }
+
         Ok(Self { text: text.to_owned(), placeholders: &PLACEHOLDERS })
     }
 
@@ -47,6 +49,7 @@ impl Template {
         let assignments: Vec<_> =
             values.iter().map(|value| format!("{} {}", value.field, value.after)).collect();
         let changes = if assignments.is_empty() { file_names.clone() } else { assignments.join(", ") };
+
         // A single pass, so that placeholders in substituted text are not expanded.
         let mut message = String::new();
         let mut remaining_template = self.text.as_str();
@@ -62,6 +65,7 @@ impl Template {
             message += &value.replace(char::is_control, " ");
             remaining_template = &remaining_template[index + placeholder.len()..];
         }
+
         message += remaining_template;
         if skip_ci {
             message += "\n\n[skip ci]";

@@ -95,6 +95,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         Some(_) => Some(MergeRequestClient::new(&repository, &args.server, &run_context)?),
         None => None,
     };
+
     let branch_name = match &args.merge_request {
         None => args.branch.clone(),
         Some(None) => source_branch::default_name(&args.branch),
@@ -106,6 +107,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Some(Some(name)) => name.clone(),
     };
+
     let temp_clone = TempClone::new()?;
     let git = Git {
         dir: temp_clone.path(),
@@ -114,6 +116,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         transport: GitTransport::new(&args.server, &repository.remote_url(), run_context.deadline)?,
         run_context: &run_context,
     };
+
     let mut pusher = Pusher {
         args,
         template,
@@ -138,10 +141,12 @@ impl Pusher<'_> {
         if let Err(reason) = name_check.and_then(|()| self.git.init()) {
             return (Err(reason), 0);
         }
+
         let RunContext { stop, deadline } = self.git.run_context;
         let retry = Retry::new(RETRY_BACKOFF.0, RETRY_BACKOFF.1).stop(&**stop);
         let mut retry = retry.max_attempts(self.args.tries).deadline(*deadline);
         let mut lost_races = 0;
+
         loop {
             let tries = retry.failures() + 1;
             let started_at = Instant::now();
@@ -172,6 +177,7 @@ impl Pusher<'_> {
         if let Some(commit) = self.last_pushed.take().filter(|commit| self.git.contains(tip, &commit.id)) {
             return Ok(PushOutcome::Pushed(commit));
         }
+
         let Edit { base_revision, files, stdout } = match self.edit_from(&start_point)? {
             Ok(edit) => edit,
             Err(outcome) => return Ok(outcome),
@@ -182,6 +188,7 @@ impl Pusher<'_> {
             }
             return Ok(PushOutcome::Unchanged);
         }
+
         let edited_files = without_release_logs(&files);
         let fingerprint = Fingerprint::new(&edited_files, &self.args.command);
         let repeats = match self.loop_verdict(&start_point, &fingerprint)? {
@@ -201,6 +208,7 @@ impl Pusher<'_> {
                 return Ok(PushOutcome::Rejected { error: "loop", reason, hint });
             }
         };
+
         let message =
             self.template.render(&edited_files, &message::parse_chart_values(&stdout), self.args.skip_ci);
         let commit_id = self
@@ -221,9 +229,11 @@ impl Pusher<'_> {
                 return Ok(PushOutcome::Closed(request.web_url.clone()));
             }
         }
+
         if self.args.plan {
             return Ok(PushOutcome::Planned(commit));
         }
+
         self.last_pushed = Some(commit.clone());
         match self.git.push(&start_point.branch)? {
             PushResult::Accepted => Ok(PushOutcome::Pushed(commit)),
@@ -245,6 +255,7 @@ impl Pusher<'_> {
                 history,
             );
         }
+
         let target_tip = self.git.fetch(&self.args.branch, history)?;
         Ok(StartPoint { branch: self.branch_name.clone(), target_tip, unmerged_tip: None })
     }
@@ -260,6 +271,7 @@ impl Pusher<'_> {
             self.git.checkout(&start.target_tip)?;
             return self.edit();
         };
+
         let message = format!("--message=Merge branch '{}' into {}", self.args.branch, start.branch);
         let sign = self.args.sign;
         let merge = |git: &Git, options: &[&str]| {
@@ -270,6 +282,7 @@ impl Pusher<'_> {
         if conflicts.is_empty() {
             return self.edit();
         }
+
         // A conflict loses no change if the command produces the same files whichever side wins.
         let mut first_tree = None;
         for side in ["--strategy-option=ours", "--strategy-option=theirs"] {
@@ -283,6 +296,7 @@ impl Pusher<'_> {
             }
             first_tree = tree;
         }
+
         let reason = format!("it conflicts with {} in {}", self.args.branch, conflicts.join(", "));
         let hint = Some("resolve the conflict in the merge request, or close it");
         Ok(Err(PushOutcome::Rejected { error: "conflict", reason, hint }))
@@ -308,6 +322,7 @@ impl Pusher<'_> {
         if let Some(start) = self.start_point.as_ref().filter(|start| start.unmerged_tip.is_some()) {
             program.env("CHART_PUSH_TARGET", &start.target_tip);
         }
+
         let output = match self.git.run(program, b"") {
             Err(reason) if reason.code == "missing" => {
                 self.command_stderr = format!("chart-push: starting {reason}\n").into_bytes();
@@ -316,6 +331,7 @@ impl Pusher<'_> {
             output => output?,
         };
         self.command_stderr = output.stderr.into_bytes();
+
         let status = match output.exit {
             Some(ProcessExit::Code(0)) => return Ok(Ok(output.stdout.into_bytes())),
             Some(ProcessExit::Code(status)) => status,
@@ -349,6 +365,7 @@ impl Pusher<'_> {
             merge_request: None,
             error: None,
         };
+
         match outcome {
             Ok(PushOutcome::Pushed(commit)) => {
                 let requests = self.merge_requests.as_ref();
@@ -356,6 +373,7 @@ impl Pusher<'_> {
                     .map(|client| client.ensure_open(self.branch(), &self.args.branch, &commit.message));
                 self.emit_changes(&commit, out)?;
                 record.commit = Some(commit.id);
+
                 // The commit is pushed, so its record is printed even if the merge request failed.
                 let request_error = match request.transpose() {
                     Ok(url) => {
@@ -407,6 +425,7 @@ impl Pusher<'_> {
                     record.error = Some(reason.code.to_owned());
                     out.emit(&record)?;
                 }
+
                 let message = format!("{}: {reason}", reason.code);
                 let error = match reason.kind {
                     FaultKind::Invalid => Error::invalid(context, message),
@@ -430,9 +449,11 @@ impl Pusher<'_> {
         let to_error = |reason: FailureReason| {
             Error::unavailable(format!("checking the merge request of {branch}"), reason)
         };
+
         if self.git.run_local(&["diff", "--quiet", "HEAD", target_tip]).is_ok() {
             return Ok(Answer::Yes);
         }
+
         if self.args.plan {
             let existing_requests = requests.list(branch, Some(&self.args.branch)).map_err(to_error)?;
             let is_open = existing_requests.iter().any(|request| request.is_open);
@@ -441,6 +462,7 @@ impl Pusher<'_> {
             }
             return Ok(Answer::from(is_open));
         }
+
         let subject_args = ["log", "-1", "--no-show-signature", "--no-merges", "--format=%s", tip];
         let (url, is_new) = requests.ensure_open(
             branch,

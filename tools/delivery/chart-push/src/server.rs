@@ -74,6 +74,7 @@ impl Repository {
             None if scheme == "ssh" => format!("https://{}/api/v4", host.split(':').next().unwrap_or(host)),
             None => return None,
         };
+
         // A server with a relative URL root has this prefix in both the API URL and the repository path.
         let url_root =
             api.split_once("://").and_then(|(_, rest)| rest.split_once('/')).map_or("", |(_, path)| path);
@@ -114,6 +115,7 @@ mod tests {
         );
         assert_eq!(project("git@git.lan:a/b.git", None), expected("https://git.lan/api/v4", "a/b"));
         assert_eq!(project("ssh://git@git.lan:2222/a/b", None), expected("https://git.lan/api/v4", "a/b"));
+
         let prefixed_api = "https://lan/gitlab/api/v4";
         assert_eq!(project("https://lan/gitlab/a/b.git", Some(prefixed_api)), expected(prefixed_api, "a/b"));
         assert_eq!(project("file:///srv/charts.git", None), None);

@@ -36,6 +36,7 @@ pub(crate) fn choose_start_point(
             unmerged_tip: None,
         });
     };
+
     let branch = numbered_name(name, number);
     let target_tip = git.fetch(target, History::Full)?;
     let source_tip = match git.fetch(&branch, History::Full) {
@@ -46,6 +47,7 @@ pub(crate) fn choose_start_point(
     if git.contains(&target_tip, &source_tip) {
         return Ok(StartPoint { branch, target_tip, unmerged_tip: None });
     }
+
     // A request may be of an earlier branch of the same name, or completely merged.
     let has_unmerged_commits = |request: &MergeRequest| {
         request
@@ -53,6 +55,7 @@ pub(crate) fn choose_start_point(
             .as_ref()
             .is_none_or(|sha| git.contains(&source_tip, sha) && !git.contains(&target_tip, sha))
     };
+
     let mut branch_requests = requests.list(&branch, Some(target))?;
     if branch_requests.iter().any(|request| request.is_open) {
         return Ok(StartPoint { branch, target_tip, unmerged_tip: Some(source_tip) });
@@ -60,6 +63,7 @@ pub(crate) fn choose_start_point(
     if name != default_name(target) {
         branch_requests = requests.list(&branch, None)?;
     }
+
     Ok(match branch_requests.iter().find(|request| request.is_open || has_unmerged_commits(request)) {
         Some(request) => {
             cli::verbose(format!("{branch} belongs to {}, and is left as it is", request.web_url));

@@ -73,12 +73,14 @@ mod tests {
         };
         let stale_dir = create_dir("chart-push-a");
         let locked_dir = create_dir("chart-push-b");
+
         let recent_dir = create_dir("chart-push-c");
         let unrelated_dir = create_dir("other");
         let _held = Lock::acquire(&locked_dir.join("lock")).unwrap();
         for old in [&stale_dir, &locked_dir, &unrelated_dir] {
             File::open(old).unwrap().set_modified(SystemTime::now() - 2 * MIN_STALE_AGE).unwrap();
         }
+
         remove_stale_clones(parent.path());
         assert_eq!(
             [&stale_dir, &locked_dir, &recent_dir, &unrelated_dir].map(|path| path.exists()),

@@ -59,6 +59,7 @@ impl GitTransport {
             }
             _ => {}
         }
+
         if let Some(identity) = server.tls.identity()? {
             let context = "passing the client certificate to Git";
             let mut file = File::from(memfd_create("identity.pem", MFdFlags::MFD_CLOEXEC).invalid(context)?);
@@ -68,6 +69,7 @@ impl GitTransport {
             transport.set("GIT_SSL_KEY", path);
             transport.identity_file = Some(file);
         }
+
         let setting = server.proxy.proxy()?;
         let proxy = match (&setting, &http_server) {
             (Proxy::Forced(proxy), _) => Some(proxy),
@@ -78,6 +80,7 @@ impl GitTransport {
             // Git's configuration may rewrite the address to HTTP (`insteadOf`), so the variables stay.
             (_, None) => return Ok(transport),
         };
+
         transport.variables.extend(PROXY_VARIABLES.map(|name| (name, None)));
         let url = proxy.map_or_default(ProxyUrl::url_with_credentials).replacen("socks5://", "socks5h://", 1);
         transport.set("all_proxy", url);
@@ -85,6 +88,7 @@ impl GitTransport {
             // Unlike a variable, the option also overrides Git's configuration.
             transport.options.push("--config-env=http.proxy=all_proxy");
         }
+
         transport.proxy = if http_server.is_some() { proxy.cloned() } else { None };
         Ok(transport)
     }
@@ -116,6 +120,7 @@ impl GitTransport {
             std::fs::write(&path, pem)?;
             git.env("GIT_SSL_CAINFO", path);
         }
+
         Ok(())
     }
 }

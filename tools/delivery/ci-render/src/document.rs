@@ -98,6 +98,7 @@ impl StageParser {
                 field.report(format!("two secrets set {name}"));
             }
         }
+
         let require_image = |field: &Field, reason: &str| {
             if image.is_none() {
                 field.report_with_hint(format!("only a container {reason}"), "give the stage an `image`");
@@ -107,6 +108,7 @@ impl StageParser {
             require_image(field, "can reach services");
             parse_services(field)
         });
+
         let user = keys.optional("user", |field| {
             require_image(field, "can have another user");
             parse_user(field)
@@ -115,6 +117,7 @@ impl StageParser {
             require_image(field, "has options");
             Some(parse_strings(field)?.join(" "))
         });
+
         let artifacts = keys.optional_or("artifacts", Vec::new(), parse_paths);
         let junit = keys.optional_or("junit", Vec::new(), parse_report_paths);
         let cache = keys.optional_or("cache", self.default_cache.clone(), parse_paths);
@@ -123,6 +126,7 @@ impl StageParser {
         let branches = keys.optional_or("branches", Vec::new(), parse_ref_patterns);
         let tags = keys.optional_or("tags", Vec::new(), parse_ref_patterns);
         let needs_approval = keys.optional_or("approval", false, Field::boolean);
+
         let deployment = keys.optional("deployment", |field| {
             let name = parse_deployment(field)?;
             if branches.is_empty() && tags.is_empty() {
@@ -133,16 +137,19 @@ impl StageParser {
             }
             Some(name)
         });
+
         let secret_scope = keys.optional("secret_scope", |field| {
             if deployment.is_some() {
                 field.report("the scope of a deployment's secrets is its `deployment`");
             }
             parse_deployment(field)
         });
+
         // Without a scope, GitLab could give a stage's secrets only to every job.
         let has_own_scope = deployment.is_none() && !secrets.is_empty();
         let secret_scope = if secret_scope.is_none() && has_own_scope { name.clone() } else { secret_scope };
         keys.finish();
+
         Some(Stage {
             name: name?,
             script: Script::new(&commands?),
@@ -197,6 +204,7 @@ fn parse_services(field: &Field) -> Option<Vec<Service>> {
         if !is_label(host) || host.ends_with('-') || host.len() > 63 {
             field.report("a service's name is its host name: lower-case letters, digits and hyphens");
         }
+
         let (image, environment) = if let Value::Map(_) = field.value() {
             let mut keys = field.mapping()?;
             let image = keys.required("image", parse_image);
@@ -397,6 +405,7 @@ mod tests {
                 "{messages:?}"
             );
         }
+
         assert!(errors("stages: [{name: a, run: []}]")[0].contains("no command"));
         assert!(errors("stages: []")[0].contains("no stage"));
     }

@@ -48,11 +48,13 @@ pub(crate) fn render(pipeline: &Pipeline) -> Result<String, String> {
     if let Some(label) = &pipeline.agent {
         gitlab_yaml += &format!("default:\n  tags: [{}]\n", yaml_string(label));
     }
+
     // Jenkins clones all commits, which SonarQube needs; GitLab only the last 20.
     let full_clone = [("GIT_DEPTH".to_owned(), "0".to_owned())];
     let variables = crate::pipeline::merge(&[&full_clone, &pipeline.environment]);
     gitlab_yaml +=
         &render_variables("", variables.iter().filter(|(name, _)| !project_variables.contains(name)));
+
     for group in &pipeline.groups {
         for stage in &group.stages {
             gitlab_yaml += &render_job(pipeline, group.name(), stage, &project_variables);
@@ -83,9 +85,11 @@ fn render_job(
     if let Some(image) = &stage.image {
         job_yaml += &format!("  image:\n    name: {}\n    entrypoint: [\"\"]\n", yaml_string(image));
     }
+
     if let Some(user) = &stage.user {
         job_yaml += &format!("    docker:\n      user: {}\n", yaml_string(user));
     }
+
     job_yaml += &render_services(stage);
     // GitLab ignores `timeout` below `default`.
     job_yaml += &format!("  timeout: {}\n", format_duration(stage.timeout));
@@ -95,10 +99,12 @@ fn render_job(
     if let Some(name) = &stage.deployment {
         job_yaml += &format!("  environment: {0}\n  resource_group: {0}\n", yaml_string(name));
     }
+
     if let Some(name) = &stage.secret_scope {
         // With this action, the job gets the environment's variables and counts as no deployment.
         job_yaml += &format!("  environment:\n    name: {}\n    action: prepare\n", yaml_string(name));
     }
+
     job_yaml += &render_conditions(stage);
     job_yaml += &render_cache(&stage.cache);
     job_yaml += &render_variables(
@@ -111,10 +117,12 @@ fn render_job(
     setup.extend(script::export(
         pipeline.variables_of(stage).iter().filter(|(name, _)| project_variables.contains(name)),
     ));
+
     // The runner sets this option only if the shell has it, and would let a failure pass otherwise.
     if stage.script.has_pipe {
         setup.push("set -o pipefail".to_owned());
     }
+
     let scalars =
         |commands: &[String]| commands.iter().map(|command| command_scalar(command)).collect::<Vec<_>>();
     job_yaml += &render_list("  ", "before_script", &scalars(&setup));
@@ -143,6 +151,7 @@ fn render_conditions(stage: &Stage) -> String {
         .flat_map(|(kind, patterns)| patterns.iter().map(|pattern| render_rule(kind, pattern) + when))
         .collect();
     let mut conditions = render_list("  ", "rules", &rules);
+
     if stage.needs_approval {
         if rules.is_empty() {
             conditions += "  when: manual\n";
@@ -180,10 +189,12 @@ fn render_artifacts(stage: &Stage) -> String {
     if stage.artifacts.is_empty() && stage.junit.is_empty() {
         return String::new();
     }
+
     let mut artifacts_yaml = "  artifacts:\n".to_owned();
     if !stage.junit.is_empty() {
         artifacts_yaml += "    when: always\n";
     }
+
     artifacts_yaml += &render_list("    ", "paths", &paths(&stage.artifacts));
     if !stage.junit.is_empty() {
         artifacts_yaml += "    reports:\n";
@@ -212,6 +223,7 @@ fn command_scalar(text: &str) -> String {
     if text.starts_with(' ') || lines.iter().any(|line| line.contains(needs_escape) || line.ends_with(' ')) {
         return yaml_string(text);
     }
+
     if let [line] = lines[..] {
         let is_plain = line.starts_with(|c: char| c.is_ascii_alphabetic() || "$./".contains(c))
             && line.contains(' ')
@@ -220,6 +232,7 @@ fn command_scalar(text: &str) -> String {
             && !line.ends_with(':');
         return if is_plain { line.to_owned() } else { yaml_string(line) };
     }
+
     let indent_line = |line: &&str| if line.is_empty() { "\n".to_owned() } else { format!("\n      {line}") };
     format!("|-{}", lines.iter().map(indent_line).collect::<String>())
 }

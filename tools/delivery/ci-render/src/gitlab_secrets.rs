@@ -27,6 +27,7 @@ impl ProjectVariables {
                 }
             }
         }
+
         let mut owners = BTreeMap::new();
         for secret in secrets() {
             for source in variables.sources(secret) {
@@ -39,6 +40,7 @@ impl ProjectVariables {
                 }
             }
         }
+
         variables.names = owners.into_keys().collect();
         Ok(variables)
     }
@@ -73,6 +75,7 @@ impl ProjectVariables {
                 }
             }
         }
+
         // One command, so that all values are read before any is overwritten.
         if !copies.is_empty() {
             commands.push(format!("export{copies}"));

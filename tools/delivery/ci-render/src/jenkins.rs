@@ -81,18 +81,21 @@ impl Renderer<'_> {
             }
             writer.line("timestamps()");
         });
+
         let checkout_variables: &[_] = if self.is_fresh { &[] } else { &CHECKOUT_VARIABLES };
         self.write_environment(
             writer,
             &[&BUILD_VARIABLES, checkout_variables].concat(),
             &self.pipeline.environment,
         );
+
         writer.block("stages", |writer| {
             if !self.is_fresh {
                 writer.block("stage('checkout')", |writer| {
                     writer.block("steps", |writer| writer.line(&self.clean_step));
                 });
             }
+
             let mut producers = Vec::new();
             for group in &self.pipeline.groups {
                 let openers =
@@ -143,6 +146,7 @@ impl Renderer<'_> {
                 self.write_stage_body(writer, stage, producers);
             });
         };
+
         let Some(lock) = self.order.lock(stage) else { return write_stage(writer, has_when) };
         writer.nested(&[stage_opener(&format!("lock {}", stage.name))], |writer| {
             if has_when {
@@ -175,6 +179,7 @@ impl Renderer<'_> {
         } else if self.is_fresh {
             writer.line(&self.agent_directive());
         }
+
         // The first option is the outer one: each try gets the full timeout, as in GitLab.
         writer.block("options", |writer| {
             if stage.tries > 1 {
@@ -187,6 +192,7 @@ impl Renderer<'_> {
             if self.is_fresh { &CHECKOUT_VARIABLES } else { &[] },
             &stage.environment,
         );
+
         writer.block("steps", |writer| {
             if self.is_fresh {
                 writer.line(&self.clean_step);
@@ -197,11 +203,13 @@ impl Renderer<'_> {
             for step in &pulls {
                 writer.line(step);
             }
+
             let mut openers = if agent_image.is_none() { self.container_openers(stage) } else { Vec::new() };
             if !stage.secrets.is_empty() {
                 let bindings: Vec<_> = stage.secrets.iter().map(credential_binding).collect();
                 openers.push(format!("withCredentials([{}]) {{", bindings.join(", ")));
             }
+
             writer.nested(&openers, |writer| {
                 let step = format!("sh {}", groovy::quote_script(&self.shell_script(stage)));
                 if stage.runs_as_root() {
@@ -213,6 +221,7 @@ impl Renderer<'_> {
                     writer.line(&step);
                 }
             });
+
             if self.is_fresh && !stage.artifacts.is_empty() {
                 writer.line(&format!(
                     "stash name: {}, includes: {}, allowEmpty: true, useDefaultExcludes: false",
@@ -255,6 +264,7 @@ let image = groovy::quote(image);
             openers.push(format!("docker.image({image}).withRun({options}) {{ service{index} ->"));
             links += &format!(" --link ${{service{index}.id}}:{}", service.host);
         }
+
         let links = if links.is_empty() { links } else { format!(" + \"{links}\"") };
         let image = groovy::quote(image);
         let options = groovy::quote(&container_options(stage));
@@ -268,6 +278,7 @@ let image = groovy::quote(image);
         lines.extend(script::export(
             self.pipeline.variables_of(stage).iter().filter(|variable| needs_export(variable)),
         ));
+
         for command in &stage.script.commands {
             if stage.script.commands.len() > 1 {
                 let first_line = command.lines().next().unwrap_or_default();
@@ -334,6 +345,7 @@ fn unstash_step(producer: &Stage, consumer: &Stage) -> String {
     {
         return step;
     }
+
     let subjects = [
         ("!env.TAG_NAME && !env.CHANGE_ID && env.BRANCH_NAME", &producer.branches),
         ("env.TAG_NAME", &producer.tags),
@@ -351,6 +363,7 @@ fn write_when(writer: &mut BlockWriter, stage: &Stage, order: &str) {
     if stage.is_unconditional() {
         return;
     }
+
     writer.block("when", |writer| {
         writer.line(&format!("{order} true"));
         writer.block("anyOf", |writer| {
@@ -366,6 +379,7 @@ fn write_when(writer: &mut BlockWriter, stage: &Stage, order: &str) {
                     });
                 });
             }
+
             for pattern in &stage.tags {
                 writer.line(&ref_condition("tag", pattern));
             }
@@ -389,6 +403,7 @@ fn write_post(writer: &mut BlockWriter, stage: &Stage) {
     if stage.junit.is_empty() && stage.artifacts.is_empty() {
         return;
     }
+
     let condition = if stage.junit.is_empty() { "success {" } else { "always {" };
     writer.nested(&["post {".to_owned(), condition.to_owned()], |writer| {
         if !stage.junit.is_empty() {

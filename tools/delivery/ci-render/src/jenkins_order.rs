@@ -36,6 +36,7 @@ impl<'a> Order<'a> {
         let is_one_job = refs.len() == 1
             && refs.iter().all(|(_, pattern)| !pattern.contains('*'))
             && !stages().any(Stage::is_unconditional);
+
         if self.builds_overlap || !is_one_job {
             Some(format!("lock(resource: \"${{{PROJECT}}}/{name}\")"))
         } else {

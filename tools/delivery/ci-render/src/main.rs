@@ -173,6 +173,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let rendered_text = rendered_text
         .map_err(|reason| Error::invalid("rendering for GitLab", reason).hint("rename one of them"))?;
     warnings.iter().for_each(cli::warn);
+
     for stage in pipeline.stages() {
         let is_debugged = pipeline
             .variables_of(stage)
@@ -184,6 +185,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         for warning in &stage.script.warnings {
             cli::warn(format!("stage {}: {warning}", stage.name));
         }
+
         let mut words = stage.script.commands.iter().flat_map(|command| command.split_whitespace());
         if words.any(|word| word.trim_end_matches("=true") == "-Dmaven.test.failure.ignore") {
             cli::warn_with_hint(
@@ -194,16 +196,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 "remove the option",
             );
         }
+
         for path in stage.artifacts.iter().chain(&stage.junit).filter(|path| path.contains(['[', '{'])) {
             cli::warn(format!("stage {}: {path}: only GitLab reads brackets as a pattern", stage.name));
         }
     }
+
     if let Some(path) = &args.check {
         // Ignore line endings and a byte order mark, which an editor may have changed.
         let existing_text = Input::File(path.clone()).read_text(MAX_FILE_BYTES)?.replace("\r\n", "\n");
         if existing_text == rendered_text {
             return Ok(Answer::Yes);
         }
+
         out.emit(&file_transaction::text_change(
             &path.display().to_string(),
             &existing_text,
@@ -215,6 +220,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         );
         return Ok(Answer::No);
     }
+
     match &args.out {
         Some(path) => {
             let context = format!("writing {}", path.display());

@@ -5,6 +5,7 @@ pub(crate) fn check(pattern: &str) -> Result<(), &'static str> {
     if pattern.starts_with("refs/") {
         return Err("is compared with the short name, such as main");
     }
+
     let is_forbidden = |c: char| c.is_control() || c.is_whitespace() || "~^:?[\\$'\"".contains(c);
     let is_valid_component =
         |part: &str| !part.is_empty() && !part.starts_with('.') && part.strip_suffix(".lock").is_none();
@@ -33,6 +34,7 @@ pub(crate) fn to_regex(pattern: &str) -> String {
         regex += &replacement;
         remaining_pattern = &remaining_pattern[consumed_bytes..];
     }
+
     regex + "$"
 }
 

@@ -32,6 +32,7 @@ impl Script {
         let mut separators = parsed.separators.iter().peekable();
         let mut command = String::new();
         let mut offset = 0;
+
         for (index, item) in items.iter().enumerate() {
             let mut is_complete = false;
             for character in item.chars().chain(['\n']) {
@@ -41,10 +42,12 @@ impl Script {
                 if group_start == Some(offset) {
                     command += " {";
                 }
+
                 let separator = separators.next_if(|separator| separator.end == offset);
                 is_complete = separator.is_some();
                 let Some(separator) = separator else { continue };
                 script.warnings.extend(condition_warning(separator, &parsed.pipelines));
+
                 if needs_check(separator, &parsed.pipelines) {
                     for closing in [STATUS_CHECK].into_iter().chain(group_start.map(|_| "}")) {
                         command += &match separator.symbol {
@@ -54,6 +57,7 @@ impl Script {
                     }
                 }
             }
+
             // The `echo` between two commands would overwrite the status.
             let reads_status =
                 |next: &String| ["$?", "${?", "PIPESTATUS"].iter().any(|name| next.contains(name));
@@ -62,6 +66,7 @@ impl Script {
                 script.commands.push(std::mem::take(&mut command));
             }
         }
+
         if let Some((line, message)) = parsed.syntax_error {
             script.warnings.push(format!(
                 "line {line} of `run`: {message}; from there on, a failure to the left of && may be ignored"
@@ -213,6 +218,7 @@ mod tests {
                 "{text}"
             );
         }
+
         assert!(script(&["[ -f x ] && a", "b"]).warnings[0].contains("does not fail"));
     }
 

@@ -22,6 +22,7 @@ pub(crate) fn parse_assignment(text: &str) -> Result<(Path, String), String> {
         }
         false
     });
+
     let index = index.ok_or(if text.contains('=') {
         "the path has a `[` without a `]`"
     } else {

@@ -25,6 +25,7 @@ impl Assignment {
         if *is_literal {
             return Ok(());
         }
+
         let reason = match new_value.trim() {
             "" if !unset::selects_release(path, old) => return Ok(()),
             "" => "the value is empty".to_owned(),
@@ -74,6 +75,7 @@ impl Assignment {
                 return Err(Error::invalid(editor.error_context(), reason)
                     .hint(format!("use --all for all, or --set for one of them: {}", paths.join(", "))));
             }
+
             for (_, node) in nodes {
                 self.check(node.text())?;
                 if is_string {
@@ -84,6 +86,7 @@ impl Assignment {
                 is_matched = true;
             }
         }
+
         Ok(is_matched)
     }
 
@@ -110,6 +113,7 @@ impl Assignment {
             let is_helm_value =
                 kind.is_some() || root.get("kind").is_none() && !path.starts_with_any(&["helm", "kustomize"]);
             scopes.retain(|scope| is_helm_value && scope.is_argo_source && scope.has_values());
+
             let reason = match (scopes.as_slice(), kind) {
                 ([scope], _) => return editor.create_in_scope(root, scope, path, new_value),
                 (_, None) => return editor.create(Some(root), path, new_value),

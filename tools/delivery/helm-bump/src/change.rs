@@ -50,6 +50,7 @@ impl Change {
         {
             history.timeline.record(Action::Found, &running, None);
         }
+
         // Its commit may reach the remote together with this one, and would then look as if it had run.
         let is_running =
             |proposed: &Release| history.running().is_some_and(|running| running.is_same(proposed));
@@ -59,6 +60,7 @@ impl Change {
         for name in history.timeline.left_by(release) {
             history.timeline.record(Action::Withdrawn, &name, Some(&now()));
         }
+
         history.timeline.record(action, release, Some(&now()));
         self.record(file, history)?;
         Ok(true)

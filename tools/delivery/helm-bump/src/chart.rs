@@ -31,6 +31,7 @@ pub(crate) fn is_chart(text: &str) -> bool {
     if !text.trim_start().starts_with('{') && !text.lines().any(is_api_version) {
         return false;
     }
+
     let Ok(stream) = Stream::parse(text) else { return false };
     stream.documents.first().map(|document| &document.root).is_some_and(|root| {
         root.get("apiVersion").and_then(Node::text).is_some_and(|version| ["v1", "v2"].contains(&version))
@@ -50,11 +51,13 @@ pub(crate) fn edit_charts(
     if edits.bump.is_none() && edits.app_version.is_none() {
         return Ok(());
     }
+
     let charts: Vec<_> = (0..files.len()).filter(|index| files[*index].is_chart).collect();
     if charts.is_empty() {
         let reason = "--bump and --app-version need the chart's Chart.yaml among the files";
         return Err(Error::invalid("reading arguments", reason));
     }
+
     let selects_all = charts.len() == 1 || !files.iter().any(|file| file.is_matched);
     let mut is_selected = vec![selects_all; files.len()];
     let mut has_changes = vec![false; files.len()];
@@ -68,6 +71,7 @@ pub(crate) fn edit_charts(
         is_selected[chart] = true;
         has_changes[chart] |= file.is_changed();
     }
+
     for index in charts {
         let chart = &mut files[index];
         if let Some(version) = edits.app_version
@@ -75,10 +79,12 @@ pub(crate) fn edit_charts(
         {
             set_app_version(chart, version)?;
         }
+
         // New quotes alone are no new release.
         let is_due = has_changes[index]
             || chart.changed_values.iter().any(|value| value.before.as_ref() != Some(&value.after))
             || pending::has_pending_bump(&chart.name, &chart.original_text);
+
         if is_due
             && !is_keeping_version
             && let Some(bump) = edits.bump
@@ -86,6 +92,7 @@ pub(crate) fn edit_charts(
             bump_chart(chart, bump)?;
         }
     }
+
     Ok(())
 }
 
@@ -166,6 +173,7 @@ mod tests {
         ] {
             assert_eq!(bump_version(old, bump).as_deref(), Some(new), "{old}");
         }
+
         assert!(["latest", "", "1.2.x"].iter().all(|text| bump_version(text, Bump::Patch).is_none()));
     }
 }

@@ -21,6 +21,7 @@ impl Editor<'_, '_> {
             let force_key = if root.get("kind").is_some() { "forceString" } else { "forcestring" };
             return self.create_parameter(last, force_key, path, text);
         }
+
         let Some((base, _)) = &scope.values else {
             return Err(Error::invalid(
                 self.error_context(),
@@ -42,6 +43,7 @@ impl Editor<'_, '_> {
             Err(LookupError::Missing(depth, parent)) => (depth, parent),
             Err(LookupError::Uneditable(reason)) => return reject(&reason),
         };
+
         let Some(keys) = mapping_keys(&path.0[depth..]) else {
             return reject("list items cannot be created");
         };
@@ -52,6 +54,7 @@ impl Editor<'_, '_> {
             self.insert_flow_entry(parent, &keys, path, text);
             return Ok(());
         }
+
         let Some((first_key, _)) = parent.entries().first() else {
             return reject("no mapping to add the key to");
         };
@@ -60,6 +63,7 @@ impl Editor<'_, '_> {
         if !indent.chars().all(|letter| letter == ' ' || letter == '-') {
             return reject("the mapping starts in the middle of a line: add the key by hand");
         }
+
         let lines = nested_key_lines(indent.len(), &keys, text);
         self.insert_lines(parent, &lines, lines.len(), path, text);
         Ok(())
@@ -73,18 +77,21 @@ impl Editor<'_, '_> {
                 format!("{path}: list items cannot be created"),
             ));
         };
+
         let existing_text = self.stream.text;
         let missing_newline = if existing_text.is_empty() || existing_text.ends_with('\n') {
             ""
         } else {
             self.stream.line_ending()
         };
+
         let lines = nested_key_lines(0, &keys, text);
         let added_text = lines.join(self.stream.line_ending());
         self.edits.replace(
             existing_text.len()..existing_text.len(),
             format!("{missing_newline}{added_text}{}", self.stream.line_ending()),
         );
+
         let line = self.stream.line_count() + u32::try_from(lines.len()).unwrap_or(u32::MAX);
         self.record_creation(line, path, text);
         Ok(())
@@ -103,6 +110,7 @@ impl Editor<'_, '_> {
             let key = if is_json { yaml::edit::double_quote(key) } else { format_key(key) };
             entry_text = format!("{key}: {value}");
         }
+
         if let Some((key, value)) = parent.entries().last() {
             let end = key.range.end.max(value.range.end);
             self.edits.replace(end..end, format!(", {entry_text}"));
@@ -122,6 +130,7 @@ impl Editor<'_, '_> {
             let reason = format!("{path}: the parameters are on one line, in brackets: add it by hand");
             return Err(Error::invalid(self.error_context(), reason));
         }
+
         let indent = " ".repeat(dash.len());
         let lines = [
             format!("{dash}name: {}", yaml::edit::double_quote(&path.to_string())),

@@ -73,6 +73,7 @@ impl<'a> Environment<'a> {
                 format!("{} has {}", source.name, releases::reference(&self.image, &release)?),
             ));
         }
+
         if release.digest.is_none() {
             return Err(Error::invalid(
                 context,
@@ -80,12 +81,14 @@ impl<'a> Environment<'a> {
             )
             .hint("deploy it there with `helm-bump apply --image NAME:TAG@DIGEST`"));
         }
+
         let source_log = LogFile::read(&source)?;
         let has_moving_tag = source_log
             .log
             .events(&image_name(&self.image))
             .iter()
             .any(|event| event.action == Action::Followed && event.release.tag == release.tag);
+
         self.history.refuse_shallow_clone()?;
         if change::is_refused(&self.file, &self.image, &self.history, &release) {
             return Ok(Answer::No);
@@ -95,6 +98,7 @@ impl<'a> Environment<'a> {
         if self.history.in_file.as_ref() != Some(&release) {
             published.require(&releases::reference(&self.image, &release)?)?;
         }
+
         self.deploy(
             if has_moving_tag { Action::Followed } else { Action::Promoted },
             &release,
@@ -108,6 +112,7 @@ impl<'a> Environment<'a> {
         let context = format!("rolling back {}", self.args.image);
         releases::running(&self.file, &self.helm, &self.image)?;
         self.history.refuse_shallow_clone()?;
+
         let Some(running) = self.history.running().cloned() else {
             return Err(Error::invalid(
                 context,
@@ -174,6 +179,7 @@ impl<'a> Environment<'a> {
                 error
             });
         };
+
         let has_moving_tag = self.history.timeline.has_moving_tag(previous);
         let builds = earlier
             .iter()
@@ -185,6 +191,7 @@ impl<'a> Environment<'a> {
             }
             cli::warn(format!("the registry does not have {image}"));
         }
+
         Err(Error::invalid(context, format!("the registry does not have the previous release, {previous}"))
             .hint(
                 "`helm-bump status` lists the older ones that exist; set one with `helm-bump apply --image`",
@@ -201,6 +208,7 @@ impl<'a> Environment<'a> {
         let image = releases::reference(&self.image, release)?;
         let inputs = self.args.files.iter().map(|path| EditedFile::read(&Input::File(path.clone())));
         let mut files = inputs.collect::<cli::Result<Vec<_>>>()?;
+
         // Another environment keeps a promoted release only if its own file has it, even if it inherits the same today.
         let masked_helm = self.with_masked_defaults(release)?;
         set_image(
@@ -209,6 +217,7 @@ impl<'a> Environment<'a> {
             ChartEdits { app_version: self.args.app_version.as_deref(), bump: self.args.bump },
             masked_helm.as_ref().unwrap_or(&self.helm),
         )?;
+
         if files.iter().any(|file| file.is_changed() && !file.is_chart) {
             environments::check_others(&files, &self.helm, &image)?;
             if !self.change.deploy(&self.file, &self.image, &mut self.history, action, release)? {
@@ -224,6 +233,7 @@ impl<'a> Environment<'a> {
         } else {
             self.change.record(&self.file, &self.history)?;
         }
+
         self.change.write(&files, self.args.bump.is_some(), out)
     }
 
@@ -238,9 +248,11 @@ impl<'a> Environment<'a> {
         else {
             return Ok(None);
         };
+
         if release.digest.is_none() || default.tag != release.tag && default.digest != release.digest {
             return Ok(None);
         }
+
         let mask = Reference {
             tag: Some(MASK_TAG.to_owned()),
             digest: Some(Digest::sha256(b"")),
@@ -252,6 +264,7 @@ impl<'a> Environment<'a> {
             cli::warn(format!("{} may go on inheriting its version from the chart: {error}", self.file.name));
             return Ok(None);
         }
+
         let [defaults] = defaults;
         Ok(Some(self.args.chart.helm(RenderMode::Auto)?.with_file(path, defaults.edited_text)))
     }
@@ -302,6 +315,7 @@ pub(crate) fn record_edits(
             }
         }
     }
+
     Ok(true)
 }
 
@@ -313,6 +327,7 @@ pub(crate) fn allow(name: &str, chart: &ChartArgs, path: &Path, out: &mut Out) -
     let file = EditedFile::read(&Input::File(path.to_owned()))?;
     let helm = chart.helm(RenderMode::Auto)?;
     releases::in_effect(&file, &helm, &image)?;
+
     let mut history = History::read(&file, chart, &helm, &image)?;
 
     let named = releases::named_release(name);
@@ -323,9 +338,11 @@ pub(crate) fn allow(name: &str, chart: &ChartArgs, path: &Path, out: &mut Out) -
         cli::info(format!("{name} is not withdrawn in {}", file.name));
         return Ok(Answer::Yes);
     }
+
     for release in &lifted {
         history.timeline.record(Action::Allowed, release, Some(&now()));
     }
+
     change.record(&file, &history)?;
     change.write(&[], false, out)
 }

@@ -87,6 +87,7 @@ impl<'a> Branch<'a> {
                 before = blobs;
             }
         }
+
         if commits.is_empty() {
             return Ok(None);
         }
@@ -109,6 +110,7 @@ impl<'a> Branch<'a> {
 
         let name = image_name(image);
         let mut ran = self.deployments(helm, image, log)?;
+
         // The log has the finer time.
         let logged = by_log(log, &name).pop();
         if let (Some(last), Some(logged)) = (ran.last_mut(), logged)
@@ -149,6 +151,7 @@ impl<'a> Branch<'a> {
                 }
             }
         }
+
         self.without_superseded(&ran, log, &name)
     }
 
@@ -180,6 +183,7 @@ impl<'a> Branch<'a> {
             }
             add(&mut ran, deployment.clone());
         }
+
         Ok(ran)
     }
 
@@ -224,16 +228,19 @@ impl<'a> Branch<'a> {
             else {
                 continue;
             };
+
             let is_recorded = |name: &Release| timeline.withdrawals().iter().any(|other| other.name == *name);
             if moved_back.left.iter().all(is_recorded) {
                 continue;
             }
+
             let before = self.commits.iter().take_while(|other| other.id != commit).last();
             let earlier = before.map(|before| self.log_at(&before.id)).transpose()?.unwrap_or_default();
             for name in &moved_back.left {
                 timeline.recover(name, &earlier, time.as_deref());
             }
         }
+
         Ok(())
     }
 

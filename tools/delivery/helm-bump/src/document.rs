@@ -73,12 +73,15 @@ fn parse_block(stream: &Stream, key: &Node, block: &Node) -> Option<Node> {
     if !matches!(block.value, Value::Scalar(_, Style::Block)) || !header.split('#').next()?.contains('|') {
         return None;
     }
+
     let start = stream.line_range(key.line + 1).start;
     let mut text = stream.text.get(start..block.range.end)?.to_owned();
+
     // An indented `---` is no document marker.
     if let Some(marker) = text.find("---").filter(|marker| text[..*marker].trim().is_empty()) {
         text.replace_range(marker..marker + 3, "   ");
     }
+
     let Some(document) = Stream::parse(&text).ok()?.documents.pop() else { return Some(block.clone()) };
     let mut root = Some(document.root).filter(|root| matches!(root.value, Value::Map(_)))?;
     shift(&mut root, start, key.line);
@@ -93,6 +96,7 @@ fn shift(node: &mut Node, offset: usize, lines: u32) {
     if node.anchor_id > 0 {
         node.anchor_id += offset;
     }
+
     match &mut node.value {
         Value::List(items) => items.iter_mut().for_each(|item| shift(item, offset, lines)),
         Value::Map(entries) => {

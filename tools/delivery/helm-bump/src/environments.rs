@@ -33,6 +33,7 @@ pub(crate) fn yaml_files(directory: &Path, skipped_directories: &[&str]) -> Vec<
             }
         }
     }
+
     files.retain(|path| file::is_yaml(path));
     files.sort();
     files
@@ -60,6 +61,7 @@ fn application_layers(chart: &Path) -> Vec<Layers> {
         };
         path.canonicalize().ok()
     };
+
     let mut applications = Vec::new();
     for path in repository.yaml_files_with("valueFiles") {
         let Ok(file) = EditedFile::read(&Input::File(path)) else { continue };
@@ -77,6 +79,7 @@ fn application_layers(chart: &Path) -> Vec<Layers> {
             }
         }
     }
+
     applications
 }
 
@@ -95,6 +98,7 @@ pub(crate) fn check_others(files: &[EditedFile], helm: &Helm, image: &Reference)
                 values_files(&chart, helm).into_iter().filter(|path| !is_in_application(path)).collect();
             environments.extend(others.into_iter().map(|path| vec![path]));
         }
+
         for layers in &environments {
             let is_intended =
                 layers.last().is_none_or(|last| files.iter().any(|file| file.path.as_ref() == Some(last)));
@@ -103,6 +107,7 @@ pub(crate) fn check_others(files: &[EditedFile], helm: &Helm, image: &Reference)
             }
         }
     }
+
     Ok(())
 }
 
@@ -120,6 +125,7 @@ fn check_environment(
         cli::warn(format!("{} is not valid YAML, so it is not checked for side effects", file.name));
         return Ok(());
     }
+
     let render = |overrides: &Overrides| {
         let text = |layer: &EditedFile| {
             layer.path.as_ref().and_then(|path| overrides.get(path)).unwrap_or(&layer.original_text).clone()
@@ -128,13 +134,16 @@ fn check_environment(
         let versions = image::find_versions(file, helm.find_chart(file, overrides).as_ref(), image)?;
         cli::Result::Ok(versions.iter().map(releases::release_of).collect::<Vec<_>>())
     };
+
     let before = render(&Overrides::new())?;
     let after = render(edits)?;
     if before == after {
         return Ok(());
     }
+
     let list = |releases: &[Release]| releases.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let change = format!("{} would change too, from {} to {}", file.name, list(&before), list(&after));
+
     // The layers above the edited file decide whether the environment has a version of its own.
     let mut has_own_version = before
         .iter()
@@ -148,12 +157,14 @@ fn check_environment(
     {
         has_own_version |= image::sets_version(layer, own_helm.find_chart(layer, edits).as_ref(), image)?;
     }
+
     if has_own_version {
         return Err(Error::invalid("checking the other environments", change).hint(format!(
             "pin both tag and digest there: helm-bump apply --image NAME:TAG@DIGEST {}",
             file.name
         )));
     }
+
     cli::warn_with_hint(
         format!("{} has no version of its own, and follows to {}", file.name, list(&after)),
         "if it is another environment, `helm-bump promote` gives it one",

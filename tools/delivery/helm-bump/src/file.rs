@@ -175,6 +175,7 @@ pub(crate) fn write_all(
     for staged in staged {
         staged.file.commit().context(staged.context)?;
     }
+
     if is_bump {
         charts.iter().try_for_each(|chart| pending::clear_pending_bump(&chart.name))
     } else {

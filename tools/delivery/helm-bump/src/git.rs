@@ -89,6 +89,7 @@ impl Repository {
             if is_merge_of_pull(subject) {
                 next = parents.next().or(next);
             }
+
             let time =
                 SystemTime::UNIX_EPOCH + Duration::from_secs(seconds.parse::<u32>().unwrap_or(0).into());
             commits.push(Commit {
@@ -97,6 +98,7 @@ impl Repository {
                 is_root: next.is_none(),
             });
         }
+
         commits.reverse();
         Ok(commits)
     }
@@ -168,6 +170,7 @@ impl Repository {
         let options =
             RunOptions { input, max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(TIMEOUT) };
         let output = process::run(&mut git, &options).context(CONTEXT)?;
+
         match output.exit {
             ProcessExit::Code(0) if output.is_truncated => Err(Error::invalid(CONTEXT, "it is too long")),
             ProcessExit::Code(0) => Ok(output.stdout),

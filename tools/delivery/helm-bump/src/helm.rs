@@ -88,6 +88,7 @@ impl Helm {
                 Error::invalid("reading --chart", format!("{} has no Chart.yaml", directory.display()))
             })
         };
+
         let read =
             |path: &PathBuf| Input::File(path.clone()).read_text(yaml::edit::MAX_BYTES as u64).map(Rc::from);
         Ok(Self {
@@ -122,10 +123,12 @@ impl Helm {
         let mut overrides = edited_files.clone();
         overrides.extend(self.replaced_files.clone());
         overrides.retain(|path, _| path.starts_with(&directory));
+
         let defaults_path = directory.join("values.yaml");
         if file.path.as_ref() == Some(&defaults_path) {
             return Some(Chart { helm: self, directory, overrides, defaults: None });
         }
+
         let read_defaults = || fs::read_to_string(&defaults_path).unwrap_or_default().into();
         let defaults = overrides.get(&defaults_path).cloned().unwrap_or_else(read_defaults);
         let name = file.path.as_ref().and_then(|path| path.file_name()).unwrap_or_default().to_string_lossy();
@@ -171,14 +174,17 @@ impl Chart<'_> {
         if self.helm.mode == RenderMode::Never {
             return Err(RenderError::NotAttempted("rendering is turned off"));
         }
+
         let program = find_helm().ok_or(RenderError::NotAttempted("helm is not installed"))?;
         if !["templates", "charts"].iter().any(|name| self.directory.join(name).is_dir()) {
             return Err(RenderError::NotAttempted("the chart has no templates"));
         }
+
         let mut overrides = self.overrides.clone();
         let mut values = self.helm.extra_values.clone();
         let values_template = format!("{VALUES_PREFIX}{{{{ toJson .Values }}}}\n");
         overrides.insert(self.directory.join("templates/helm-bump-values.yaml"), values_template.into());
+
         if self.defaults.is_some() {
             overrides.retain(|path, _| Some(path) != file.path.as_ref());
             values.push(Rc::clone(&file.edited_text));
@@ -189,11 +195,13 @@ impl Chart<'_> {
             overrides.insert(self.directory.join("values.schema.json"), "{}".into());
             values.push(probe.into());
         }
+
         let input_hash = files::sha256_hex(format!("{overrides:?}{values:?}").as_bytes());
         let mut cache = self.helm.cache.borrow_mut();
         if let Some((_, rendering)) = cache.iter().find(|(hash, _)| *hash == input_hash) {
             return Ok(Rc::clone(rendering));
         }
+
         let rendering = Rc::new(Rendering::new(self.run_helm(&program, &overrides, &values)?));
         cache.truncate(CACHE_SIZE - 1);
         cache.push_front((input_hash, Rc::clone(&rendering)));
@@ -212,6 +220,7 @@ impl Chart<'_> {
             ":{{default.Chart.AppVersion.Values.image.tag}}",
         ];
         fallbacks.iter().find(|fallback| templates.contains(**fallback))?;
+
         let path = self.directory.join("Chart.yaml");
         let text =
             self.overrides.get(&path).cloned().or_else(|| Some(fs::read_to_string(&path).ok()?.into()))?;
@@ -232,6 +241,7 @@ impl Chart<'_> {
                 }
             }
         }
+
         text
     }
 
@@ -246,6 +256,7 @@ impl Chart<'_> {
             |reason: &dyn fmt::Display| RenderError::Unavailable(Error::unavailable(&context, reason));
         let mut command = Command::new(program);
         command.args(["template", "release", "./chart"]);
+
         let stage_all = |command: &mut Command| -> io::Result<tempfile::TempDir> {
             // Values may hold secrets.
             let work = tempfile::Builder::new()
@@ -260,11 +271,13 @@ impl Chart<'_> {
             command.current_dir(work.path());
             Ok(work)
         };
+
         let _work = stage_all(&mut command).unavailable(&context).map_err(RenderError::Unavailable)?;
         cli::verbose(&context);
         let options =
             RunOptions { max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(RENDER_TIMEOUT) };
         let output = process::run(&mut command, &options).map_err(|error| unavailable(&error))?;
+
         match output.exit {
             ProcessExit::Code(0) if output.is_truncated => {
                 Err(RenderError::Failed("its output is too long".into()))
@@ -301,6 +314,7 @@ fn stage(source: &Path, target: &Path, overrides: &Overrides) -> io::Result<()> 
             stage(&source.join(name), &target.join(name), overrides)?;
         }
     }
+
     if source.exists() {
         for entry in fs::read_dir(source)? {
             let name = entry?.file_name();

@@ -94,6 +94,7 @@ impl History {
     pub(crate) fn records(&self, template: &ChartImage) -> Vec<ChartImage> {
         let ran = self.timeline.ran();
         let withdrawals = self.timeline.withdrawals();
+
         // A person may withdraw a release that the environment has never had.
         let never_ran = withdrawals
             .iter()

@@ -71,6 +71,7 @@ pub(crate) fn find_versions(
         if written.remove(&(None, None)) && written.is_empty() && rendering.is_err() {
             written.extend(chart.and_then(Chart::default_tag).map(|tag| (Some(tag), None)));
         }
+
         // A chart may leave the tag out beside a digest.
         let verified = written.is_empty() || !uses.is_empty() && uses.iter().all(|image| image.tag.is_some());
         let rendered = uses.iter().map(|image| (image.tag.clone(), image.digest.clone()));
@@ -129,6 +130,7 @@ fn with_values<T>(
     let defaults = defaults.and_then(|text| Stream::parse(split_bom(text).1).ok());
     let defaults =
         defaults.as_ref().and_then(|stream| stream.documents.first()).map(|document| &document.root);
+
     let documents = file.parse()?;
     let no_values = Documents::parse("{}").map_err(|error| Error::invalid("reading values", error))?;
     let roots = documents.roots().chain(no_values.roots().filter(|_| documents.stream.documents.is_empty()));
@@ -177,6 +179,7 @@ impl Updater<'_> {
         if paths.len() < 2 || self.request.all_occurrences {
             return Ok(());
         }
+
         let reason = format!(
             "ambiguous: {} has {} in {} places",
             self.file.name,
@@ -222,6 +225,7 @@ impl Updater<'_> {
                 }
             }
         }
+
         Outcome::Updated(edited)
     }
 
@@ -255,15 +259,18 @@ impl Updater<'_> {
                 _ => Outcome::NotFound,
             });
         }
+
         self.check_ambiguity(&places)?;
         self.check_pins(&places)?;
         self.check_aliases(&places)?;
+
         let cause =
             reason.map_or("the chart does not use it with these values".to_owned(), ToString::to_string);
         let message = format!("{} is not verified: {cause}", image_name(self.request.image));
         if self.request.render_mode == RenderMode::Always {
             return Err(self.error(message).hint(RENDER_HINT));
         }
+
         let edited = self.write(&places, DigestStyle::Usual)?;
         if matches!(reason, Some(RenderError::NotAttempted(_))) || edited.edited_text == self.file.edited_text
         {
@@ -274,6 +281,7 @@ impl Updater<'_> {
         for place in &keyless {
             warn(&self.keyless_error(place));
         }
+
         Ok(self.accept(edited, &places))
     }
 }

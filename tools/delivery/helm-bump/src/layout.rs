@@ -32,6 +32,7 @@ pub(crate) fn find_places<'v>(values: &'v Values<'v>, image: &Reference) -> Vec<
             places.extend(finder.global_override());
         }
     }
+
     places
 }
 
@@ -80,14 +81,17 @@ impl<'v> Finder<'v, '_> {
     fn place_at(&self, key: &str) -> Option<Place<'v>> {
         let Self { values, section, image } = *self;
         let scalar = section.scalars.get(key)?;
+
         // A Kustomize image may start with the name that it replaces: `api=registry.lan/shop/api:1.4`.
         let (name, tag, digest) = Reference::split(scalar.text.rsplit('=').next()?);
         let has_version = tag.is_some() || digest.is_some();
+
         // ingress-nginx runs another image with `chroot: true`.
         let name = format!("{name}{}", if section.text("chroot") == "true" { "-chroot" } else { "" });
         if name.rsplit('/').next() != image.repository.rsplit('/').next() {
             return None;
         }
+
         let is_listed = section.is_list && section.path.last_key() == Some("images");
         let (role, family) = match key::classify(key) {
             Some((role @ (Role::Repository | Role::Name | Role::Image), family)) => (role, family),
@@ -99,16 +103,19 @@ impl<'v> Finder<'v, '_> {
             }
             _ => return None,
         };
+
         // Beside `image`, `name` is the container's.
         let is_other_name = role == Role::Name && self.sibling_text(&[Role::Image], &family).is_some();
         let is_whole_reference = has_version && is_same_repository(&name, image);
         if is_other_name || !is_whole_reference && !self.is_full_name(&name, role, &family) {
             return None;
         }
+
         let names_image = role != Role::Name || key != "name" || section.is_about_images();
         let version_key = || if names_image { self.sibling(Role::Version, &family) } else { None };
         let combined = || Place::combined(values, section, key);
         let split = |tag_key: &str| Place::split(values, section, Some(key), tag_key);
+
         // A name that includes its version does not use a sibling tag.
         if has_version {
             return (names_image || scalar.origin == Origin::Parameter).then(combined);
@@ -116,6 +123,7 @@ impl<'v> Finder<'v, '_> {
         if let Some(tag_key) = self.sibling(Role::Tag, &family).or_else(version_key) {
             return Some(split(tag_key));
         }
+
         let has_digest_key = self.sibling(Role::Digest, &family).is_some();
         if role == Role::Image && !has_digest_key && (is_listed || !section.is_about_images()) {
             return Some(combined());
@@ -142,6 +150,7 @@ impl<'v> Finder<'v, '_> {
             .sibling_text(&[Role::Repository], family)
             .filter(|text| role != Role::Repository && !text.contains("://"));
         let inherited = self.inherited_prefixes();
+
         // Only a global registry overrides the image's own.
         let registries = inherited.iter().filter(|(_, is_global)| *is_global || own_registry.is_none());
         let registries = registries.map(|(prefix, _)| *prefix).chain([own_registry.unwrap_or_default()]);
@@ -152,6 +161,7 @@ impl<'v> Finder<'v, '_> {
         if own_repository.is_none() || name.contains('/') {
             namespaces.push("");
         }
+
         registries
             .flat_map(|registry| namespaces.iter().map(move |namespace| [registry, *namespace, name]))
             .any(|parts| {
@@ -184,6 +194,7 @@ impl<'v> Finder<'v, '_> {
                 prefixes.extend(scalars.map(|(_, scalar)| (scalar.text, keys.first() == Some(&"global"))));
             }
         }
+
         prefixes.truncate(MAX_INHERITED_PREFIXES);
         prefixes
     }

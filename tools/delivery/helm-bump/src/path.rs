@@ -38,6 +38,7 @@ impl FromStr for Path {
         let mut steps = Vec::new();
         let mut key = String::new();
         let mut chars = text.chars();
+
         // True at the start and after a dot, where a key is being read or must follow.
         let mut expects_key = true;
         while let Some(c) = chars.next() {
@@ -49,6 +50,7 @@ impl FromStr for Path {
                     } else if expects_key && (c == '.' || !steps.is_empty()) {
                         return Err(invalid_error());
                     }
+
                     expects_key = c == '.';
                     if c == '[' {
                         let (bracket_text, rest) =
@@ -67,6 +69,7 @@ impl FromStr for Path {
                 _ => key.push(c),
             }
         }
+
         match (key.is_empty(), expects_key) {
             (false, _) => steps.push(Step::Key(key)),
             (true, true) => return Err(invalid_error()),
@@ -148,12 +151,14 @@ impl Path {
                     first_item
                 }
             };
+
             node = child.ok_or(LookupError::Missing(position, node))?;
             if matches!(node.value, Value::Alias(_)) {
                 let reason = format!("line {}: it is an alias (*…): edit its anchor instead", node.line);
                 return Err(LookupError::Uneditable(reason));
             }
         }
+
         Ok(node)
     }
 }

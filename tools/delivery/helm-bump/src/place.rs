@@ -72,6 +72,7 @@ impl<'v> Place<'v> {
             *key == "digestChroot"
                 || is_digest && key::classify(key).is_some_and(|own| own.0 == Role::Digest && own.1 == family)
         };
+
         // Cilium has `useDigest`, and ingress-nginx a second digest for `chroot: true`.
         let is_used = |key: &&str| match (section.text("useDigest"), section.text("chroot")) {
             ("false", _) => false,
@@ -81,6 +82,7 @@ impl<'v> Place<'v> {
         };
         let (digest_keys, unused_digest_keys) =
             section.scalars.keys().map(String::as_str).filter(is_digest_key).partition(is_used);
+
         Self {
             values,
             section,
@@ -260,6 +262,7 @@ pub(crate) fn write(
             }
         }
     }
+
     let mut edited = file.with_edits(editor)?;
     // One by one, since two keys may need the same new parent.
     for (values, path, text) in missing_keys {
@@ -270,6 +273,7 @@ pub(crate) fn write(
             (root, _) => editor.create(root, &path, &text),
         })?;
     }
+
     edited.is_matched = true;
     Ok(edited)
 }

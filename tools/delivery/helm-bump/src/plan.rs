@@ -39,6 +39,7 @@ pub(crate) fn edit_files(
     for assignment in &edits.assignments {
         assignment.check(None)?;
     }
+
     let names: Vec<_> = files.iter().map(|file| file.name.as_str()).collect();
     let planner = Planner { context: format!("looking in {}", names.join(", ")), edits, chart_edits, helm };
     let sets_chart_version = planner.set_values(files)?;
@@ -49,9 +50,11 @@ pub(crate) fn edit_files(
     for policy in &edits.policies {
         planner.set_policy(files, policy)?;
     }
+
     for image in &edits.images {
         planner.set_image(files, image)?;
     }
+
     chart::edit_charts(files, chart_edits, sets_chart_version)?;
     for file in files.iter().filter(|file| file.is_changed()) {
         file.check_conflicts()?;
@@ -61,6 +64,7 @@ pub(crate) fn edit_files(
             warn_about_pins(file)?;
         }
     }
+
     files.sort_by_key(|file| !file.is_chart);
     Ok(())
 }
@@ -95,6 +99,7 @@ impl Planner<'_> {
                 Ok(has_match)
             })?;
         }
+
         let first_values_file = files.iter().position(|file| !file.is_chart);
         let mut sets_chart_version = false;
         for (assignment, _) in
@@ -111,6 +116,7 @@ impl Planner<'_> {
                     is_matched = true;
                 }
             }
+
             let file = &mut files[first_values_file.unwrap_or(0)];
             if is_matched {
                 sets_chart_version |= assignment.path.starts_with_any(&["version"]);
@@ -127,6 +133,7 @@ impl Planner<'_> {
                 return Err(Error::invalid(&self.context, reason).hint(hint));
             }
         }
+
         Ok(sets_chart_version)
     }
 
@@ -147,6 +154,7 @@ impl Planner<'_> {
                 file.changed_values.truncate(record_count);
             }
         }
+
         Ok(())
     }
 
@@ -170,6 +178,7 @@ impl Planner<'_> {
             let defaults_path = files[*index].path.as_ref().filter(|path| path.ends_with("values.yaml"));
             Reverse(defaults_path.map(|path| path.components().count()))
         });
+
         let mut overrides = self.overrides(files)?;
         let mut errors = Vec::new();
         for overrides_defaults in [false, true] {
@@ -181,6 +190,7 @@ impl Planner<'_> {
                 render_mode: self.helm.mode,
                 overrides_defaults,
             };
+
             let mut is_matched = false;
             errors.clear();
             for index in &order {
@@ -195,14 +205,17 @@ impl Planner<'_> {
                     Outcome::NotFound => {}
                 }
             }
+
             if is_matched {
                 errors.iter().for_each(image::warn);
                 return Ok(());
             }
         }
+
         if let Some(error) = errors.into_iter().next() {
             return Err(error);
         }
+
         let similar_images = suggest::similar_images(files, image)?;
         let hint = if similar_images.is_empty() {
             let tag_keys = suggest::similar_keys(files, &Path::default().join_key("tag"))?;
@@ -240,12 +253,14 @@ fn warn_about_pins(file: &EditedFile) -> cli::Result<()> {
         values.map(|value| value.line).collect()
     };
     let tag_lines = changed_lines(Role::Tag);
+
     let has_digest = || {
         file.body().as_bytes().split(|byte| !byte.is_ascii_hexdigit()).any(|run| run.len() >= DIGEST_DIGITS)
     };
     if tag_lines.is_empty() || !changed_lines(Role::Digest).is_empty() || !has_digest() {
         return Ok(());
     }
+
     let documents = file.parse()?;
     for values in documents.roots().flat_map(|root| Values::from_document(0, root, None)) {
         for section in &values.sections {
@@ -264,5 +279,6 @@ fn warn_about_pins(file: &EditedFile) -> cli::Result<()> {
             }
         }
     }
+
     Ok(())
 }

@@ -37,6 +37,7 @@ impl Policy {
                 is_matched = true;
             }
         }
+
         Ok(is_matched)
     }
 }

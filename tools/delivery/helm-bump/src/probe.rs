@@ -39,6 +39,7 @@ pub(crate) fn find_places<'v>(
     let mut candidates: Vec<_> =
         values.sections.iter().flat_map(|section| find_candidates(values, section, &uses)).collect();
     candidates.extend(find_optional_tags(chart, values).into_iter().map(|place| (place, String::new())));
+
     let marker = marker_prefix(uses.iter().find_map(|image| image.tag.as_deref()).unwrap_or_default());
     let mut shared_places = Vec::new();
     for _ in 0..MAX_ROUNDS {
@@ -51,6 +52,7 @@ pub(crate) fn find_places<'v>(
         markers.sort_by_key(|(_, (prefix, suffix))| {
             (new_tag.starts_with(prefix) && new_tag.ends_with(suffix), prefix.len() + suffix.len())
         });
+
         let markers = BTreeMap::from_iter(markers);
         let to_place = |(index, affixes): (&usize, &Affixes)| {
             let mut place = candidates.get(*index)?.0.clone();
@@ -61,14 +63,17 @@ pub(crate) fn find_places<'v>(
         if places.is_empty() {
             break;
         }
+
         if !markers.keys().any(|index| shared.contains(index)) {
             return places;
         }
+
         shared_places = places;
         let numbered = candidates.into_iter().enumerate();
         candidates =
             numbered.filter(|(index, _)| !shared.contains(index)).map(|(_, candidate)| candidate).collect();
     }
+
     shared_places
 }
 
@@ -88,6 +93,7 @@ fn find_optional_tags<'v>(chart: &Chart, values: &'v Values<'v>) -> Vec<Place<'v
         .skip(1)
         .filter_map(|rest| rest.split(|c| !is_path_character(c)).next())
         .collect();
+
     let to_place = |path: &str| {
         let path: Path = path.parse().ok()?;
         let section = values.section(&path.parent()?)?;
@@ -125,6 +131,7 @@ fn find_candidates<'v>(
                 !scalar.text.is_empty() && uses.iter().filter_map(|image| image.tag.as_deref()).any(is_part)
             }
         };
+
         let (name, tag, digest) = Reference::split(scalar.text);
         let last_component = name.rsplit(['/', '=']).next();
         if tag.or(digest).is_some()
@@ -135,6 +142,7 @@ fn find_candidates<'v>(
             candidates.push((Place::split(values, section, None, key), String::new()));
         }
     }
+
     if is_image(section) && !section.scalars.contains_key("tag") {
         candidates.push((Place::split(values, section, Some("repository"), "tag"), String::new()));
     }

@@ -86,6 +86,7 @@ fn keys_of_repository(file: &EditedFile, image: &Reference) -> cli::Result<Optio
     else {
         return Ok(None);
     };
+
     let context = format!("reading {KEYS_FILE}");
     let name = image_name(image);
     let content = files::read(&path, MAX_KEYS_BYTES).context(&context)?;
@@ -115,6 +116,7 @@ impl Published {
             }
             Registries::new(config).context("reading arguments")
         });
+
         match registries {
             Err(error) if is_required => Err(error),
             registries => Ok(Self {
@@ -167,6 +169,7 @@ impl Published {
                 None => Err(Error::invalid(&context, "the registry shows no such repository")),
             };
         };
+
         if let Some(keys) = &self.keys {
             let (status, _) =
                 Signatures::new(repository, image, &digest).verify_trusted(keys).map_err(to_error)?;
@@ -185,6 +188,7 @@ impl Published {
         if self.has_failed.get() || std::env::var_os(PLAN_VARIABLE).is_some() {
             return;
         }
+
         if let Err(error) = add_release_tag(registries, image, digest) {
             cli::warn_with_hint(
                 format!(

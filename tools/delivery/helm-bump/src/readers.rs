@@ -16,6 +16,7 @@ pub(crate) fn check(name: &str, before: &str, after: &str) -> cli::Result<()> {
         )
         .hint("use `sops set`, or keep the value in a plain values file"));
     }
+
     if let Some(label) = unmatched_selectors(after).into_iter().next()
         && unmatched_selectors(before).is_empty()
     {
@@ -30,6 +31,7 @@ fn unmatched_selectors(text: &str) -> Vec<String> {
     if !text.contains("matchLabels") {
         return Vec::new();
     }
+
     let Ok(stream) = Stream::parse(text) else { return Vec::new() };
     let mut unmatched_labels = Vec::new();
     for root in stream.documents.iter().map(|document| &document.root) {
@@ -46,6 +48,7 @@ fn unmatched_selectors(text: &str) -> Vec<String> {
             }
         }
     }
+
     unmatched_labels
 }
 

@@ -87,6 +87,7 @@ impl Rendering {
                 );
             }
         }
+
         Self { text, images }
     }
 
@@ -129,6 +130,7 @@ impl Rendering {
         let had_variant =
             |variant| old_uses.iter().any(|image| split_variant(image.tag.as_deref()).1 == variant);
         let allows_variants = had_variant(variant) && uses.iter().any(|image| image.has_version(requested));
+
         uses.into_iter().find(|image| {
             let (own_version, own_variant) = split_variant(image.tag.as_deref());
             let has_followed = own_version == version && image.digest.is_none() && had_variant(own_variant);

@@ -59,6 +59,7 @@ pub(crate) fn all_scopes(root: &Node) -> Vec<Scope<'_>> {
         let values = Some((path.clone(), node));
         scopes.push(Scope { path, values, parameters: None, is_argo_source: false });
     }
+
     let mut unused_source = None;
     walk(root, &mut Path::default(), &mut |path, node| {
         if has_unused_source(node) {

@@ -41,6 +41,7 @@ pub(crate) fn run(args: &StatusArgs, out: &mut Out) -> cli::Result {
         .map(|path| EditedFile::read(&Input::File(path)))
         .collect::<cli::Result<Vec<_>>>()?;
     let mut images = args.images.clone();
+
     if images.is_empty() {
         let mut names = BTreeSet::new();
         for file in &files {
@@ -51,6 +52,7 @@ pub(crate) fn run(args: &StatusArgs, out: &mut Out) -> cli::Result {
             .map(|name| name.parse().context("reading the release logs"))
             .collect::<cli::Result<_>>()?;
     }
+
     let published = Published::new(&args.registries, None, false)?;
     let mut reporter = Reporter { published, silent_registries: BTreeSet::new() };
     let mut has_releases = false;
@@ -62,11 +64,13 @@ pub(crate) fn run(args: &StatusArgs, out: &mut Out) -> cli::Result {
             if versions.is_empty() {
                 continue;
             }
+
             let history = History::read(file, &args.chart, &helm, image)?;
             let Some(running) = history.running().filter(|_| history.in_file.is_some()) else {
                 cli::warn(format!("{}: not listed: {} has no single version", file.name, image_name(image)));
                 continue;
             };
+
             history.warn_if_incomplete();
             let record = reporter.describe(file, image, running, &history)?;
             if record.missing.as_ref().is_some_and(|missing| missing.contains(&running.to_string())) {
@@ -77,10 +81,12 @@ pub(crate) fn run(args: &StatusArgs, out: &mut Out) -> cli::Result {
                 ));
                 answer = Answer::No;
             }
+
             has_releases = true;
             out.emit(&record)?;
         }
     }
+
     if !has_releases {
         return Err(Error::invalid("looking for releases", "no environment found")
             .hint("for a repository without release logs, name the image with --image"));
@@ -93,6 +99,7 @@ fn find_files(path: &Path, helm: &Helm) -> Vec<PathBuf> {
     let Some(directory) = path.canonicalize().ok().filter(|path| path.is_dir()) else {
         return vec![path.to_owned()];
     };
+
     let mut files = Vec::new();
     for file in environments::yaml_files(&directory, &["templates"]) {
         if log_file::path_for(&file).exists() {
@@ -103,6 +110,7 @@ fn find_files(path: &Path, helm: &Helm) -> Vec<PathBuf> {
             files.extend(environments::values_files(chart, helm));
         }
     }
+
     files.iter().map(|file| environments::relative_to_current(file)).collect()
 }
 
@@ -125,6 +133,7 @@ impl Reporter {
         if self.is_missing(image, running)? {
             missing.push(running.to_string());
         }
+
         for release in history.timeline.earlier(false) {
             let is_listed = !history.timeline.has_moving_tag(release)
                 && earlier.iter().any(|other| other.tag == release.tag);
@@ -139,6 +148,7 @@ impl Reporter {
                 earlier.push(release);
             }
         }
+
         Ok(ChartRelease {
             file: file.name.clone(),
             image: image_name(image),

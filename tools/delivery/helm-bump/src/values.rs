@@ -72,10 +72,12 @@ impl<'n> Values<'n> {
                 Layer { anchors: &collect_anchors(defaults), excluded_paths: &no_paths, is_editable: false };
             own_tree.add(&layer, defaults, &Path::default(), &Path::default());
         }
+
         let anchors = collect_anchors(root);
         let excluded_paths = scopes.iter().flat_map(value_paths).collect();
         let layer = Layer { anchors: &anchors, excluded_paths: &excluded_paths, is_editable: true };
         own_tree.add(&layer, root, &Path::default(), &Path::default());
+
         let mut trees = vec![own_tree];
         for (index, scope) in scopes.iter().enumerate() {
             let mut tree = new_tree(Some(index));
@@ -87,6 +89,7 @@ impl<'n> Values<'n> {
             }
             trees.push(tree);
         }
+
         trees
     }
 
@@ -109,13 +112,16 @@ impl<'n> Values<'n> {
         if is_list && !layer.is_editable || !is_list && !matches!(node.value, Value::Map(_)) {
             return;
         }
+
         let own_path = base.concat(path);
         if is_list && path.last_key() == Some("parameters") {
             self.add_parameters(node, &own_path, path);
         }
+
         let section = self.section_mut(path);
         section.is_list = is_list;
         section.node = if layer.is_editable { Some(node) } else { None };
+
         let merged_mappings = find_merged_mappings(layer.anchors, node).into_iter().rev();
         let inherited = merged_mappings.flat_map(children).map(|child| (child, false));
         for ((step, child), is_own) in inherited.chain(children(node).map(|child| (child, layer.is_editable)))
@@ -128,6 +134,7 @@ impl<'n> Values<'n> {
                 _ => continue,
             };
             let Some(text) = scalar_text(child) else { continue };
+
             let origin = if is_own { origin } else { Origin::Inherited };
             let key = match step {
                 Step::Index(index) => index.to_string(),
@@ -138,6 +145,7 @@ impl<'n> Values<'n> {
                 Scalar { text, origin, node: if is_own { Some((child_path, child)) } else { None } },
             );
         }
+
         let unused_source =
             if scope::has_unused_source(node) { Some(Step::Key("source".into())) } else { None };
         for (step, child) in children(node).filter(|(_, child)| child.text().is_none()) {
@@ -158,11 +166,13 @@ impl<'n> Values<'n> {
             let (Ok(mut name_path), Some(text)) = (name.parse::<Path>(), scalar_text(value)) else {
                 continue;
             };
+
             let key = match name_path.0.pop() {
                 Some(Step::Key(key)) => key,
                 Some(Step::Index(index)) => index.to_string(),
                 _ => continue,
             };
+
             let node = Some((base.concat(&scope::parameter_path(name)), value));
             let section = self.section_mut(&path.concat(&name_path));
             section.scalars.insert(key, Scalar { text, origin: Origin::Parameter, node });
@@ -203,6 +213,7 @@ impl<'n> Section<'n> {
         let is_comment_or_blank =
             |line: &u32| matches!(stream.line_text(*line).trim_start().bytes().next(), None | Some(b'#'));
         let last_line = stream.line_at(node.range.end);
+
         let lines_before = (1..first_key.line).rev().take_while(is_comment_or_blank);
         let lines_after = (last_line + 1..=stream.line_count()).take_while(is_comment_or_blank);
         lines_before.chain(first_key.line..=last_line).chain(lines_after).any(|line| {
@@ -249,5 +260,6 @@ fn find_merged_mappings<'n>(anchors: &Anchors<'n>, node: &'n Node) -> Vec<&'n No
             _ => None,
         }));
     }
+
     mappings.split_off(1)
 }

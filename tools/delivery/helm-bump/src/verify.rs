@@ -31,16 +31,19 @@ impl Verifier<'_> {
             }
             places
         };
+
         let known_places = with_digests(self.updater.select(places, true).0);
         self.updater.check_ambiguity(&known_places)?;
         if self.is_set_elsewhere(&known_places, values, &name)? {
             return Ok(Outcome::Updated(self.updater.write(&[], DigestStyle::Usual)?));
         }
+
         let mut rejection = match self.try_places(&known_places, &name)? {
             Ok(outcome) => return Ok(outcome),
             Err(reason) => reason,
         };
         self.updater.check_pins(&known_places)?;
+
         let probed_places = with_digests(self.probe(values, &name));
         let has_key = |place: &Place| place.has_known_key(self.updater.documents, request.image);
         if probed_places.is_empty() && !known_places.iter().any(has_key) {
@@ -51,18 +54,21 @@ impl Verifier<'_> {
                     .hint("if it is the chart's appVersion, add --app-version; else give the key with --set"),
             ));
         }
+
         let is_in_file = |place: &Place| {
             place.is_in_file() || self.chart.defaults.is_none() && place.section.node.is_some()
         };
         if known_places.is_empty() && !request.overrides_defaults && !probed_places.iter().any(is_in_file) {
             return Ok(Outcome::NotFound);
         }
+
         self.updater.check_ambiguity(&probed_places)?;
         // With --all, the places of disabled components are included if they do no harm.
         let mut all_places = probed_places.clone();
         let is_new =
             |place: &&Place| probed_places.iter().all(|probed| probed.identity() != place.identity());
         all_places.extend(known_places.iter().filter(|_| request.all_occurrences).filter(is_new).cloned());
+
         if !probed_places.is_empty() {
             for places in [&all_places, &probed_places] {
                 match self.try_places(places, &name)? {
@@ -71,6 +77,7 @@ impl Verifier<'_> {
                 }
             }
         }
+
         self.updater.check_pins(&probed_places)?;
         let places = if probed_places.is_empty() { &known_places } else { &probed_places };
         let paths: Vec<_> = places.iter().map(|place| place.path().to_string()).collect();
@@ -108,6 +115,7 @@ impl Verifier<'_> {
         {
             return Ok(false);
         }
+
         let probed_places = self.probe(values, name);
         let is_known = |probed: &Place| places.iter().any(|place| place.identity() == probed.identity());
         Ok(!probed_places.is_empty() && !probed_places.iter().any(is_known))
@@ -151,10 +159,12 @@ impl Verifier<'_> {
                 break;
             }
         }
+
         // A digest after the tag comes last, since charts also put the tag into labels, where `@` is invalid.
         let last_text = edits.last().map(|edited| Rc::clone(&edited.edited_text));
         edits.sort_by_key(|edited| Some(&edited.edited_text) == last_text.as_ref());
         edits.dedup_by(|a, b| a.edited_text == b.edited_text);
+
         let mut rejection = None;
         for mut edited in edits {
             let verdict = self.render_after(&edited, name)?.and_then(|after| {
@@ -166,6 +176,7 @@ impl Verifier<'_> {
                     None => Ok(after),
                 }
             });
+
             match verdict {
                 Ok(after) => {
                     for image in after
@@ -183,6 +194,7 @@ impl Verifier<'_> {
                 Err(reason) => rejection = rejection.or(Some(reason)),
             }
         }
+
         Ok(Err(rejection.unwrap_or_default()))
     }
 

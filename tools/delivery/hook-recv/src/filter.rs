@@ -46,6 +46,7 @@ impl Filter {
             }
         };
         let pattern = self.refs.iter().find(|pattern| pattern.matches(name))?;
+
         let project = hook.project.as_deref().unwrap_or_default().escape_debug();
         Some((
             format!(
@@ -117,6 +118,7 @@ mod tests {
             ),
             BuildAction::Build
         );
+
         assert_eq!(
             push_release("--allow-project blog/* --allow-ref release/*"),
             BuildAction::Ignore("project")
@@ -134,6 +136,7 @@ mod tests {
         for options in ["", "--allow-ref main", "--allow-ref *", "--allow-merge-request develop"] {
             assert_eq!(open_merge_request(options), SKIPPED_REF, "{options}");
         }
+
         for options in ["--allow-merge-request *", "--allow-ref main --allow-merge-request main"] {
             assert_eq!(open_merge_request(options), BuildAction::Build, "{options}");
         }
@@ -147,10 +150,12 @@ mod tests {
             let hook = Webhook::parse(body.to_string().as_bytes()).unwrap();
             args.filter.explain_near_miss(&hook).map_or_default(|(_, hint)| hint)
         };
+
         let project = json!({"path_with_namespace": "shop/api"});
         let tag =
             json!({"object_kind": "tag_push", "ref": "refs/tags/live", "after": "a1", "project": project});
         assert!(hint("--allow-ref live", &tag).contains("--allow-ref refs/tags/live"));
+
         let attributes =
             json!({"iid": 3, "action": "open", "target_branch": "live", "last_commit": {"id": "a1"}});
         let request =

@@ -196,6 +196,7 @@ fn replay(args: &Args, ids: &[u64], out: &mut Out) -> cli::Result {
             cli::warn_with_hint(format!("no event {id}"), "`hook-recv list` shows the events");
         }
     }
+
     Ok(Answer::from(is_all_queued))
 }
 
@@ -207,6 +208,7 @@ fn listen(args: &Args) -> cli::Result {
     let context = format!("listening on {}", args.listen);
     let listener = TcpListener::bind(args.listen).context(&context)?;
     listener.set_nonblocking(true).context(&context)?;
+
     let runtime = Builder::new_current_thread().enable_all().build().context(&context)?;
 
     let counters = Arc::new(Counters::default());
@@ -221,6 +223,7 @@ fn listen(args: &Args) -> cli::Result {
         let stop = Arc::clone(&stop);
         thread::spawn(move || runtime.block_on(receiver.run(listener, tls, connections, &stop)))
     };
+
     let scheduler_result = scheduler.run(&wakeups, &counters, &stop);
     let thread_error = || Error::unavailable("receiving", "a thread ended unexpectedly");
     listener_thread.join().map_err(|_| thread_error())??;

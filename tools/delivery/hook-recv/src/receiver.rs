@@ -124,6 +124,7 @@ impl Receiver {
                 (permit, listener.accept().await)
             };
             let Some((permit, accepted)) = until_stopped(stop, next_connection).await else { break };
+
             match accepted {
                 Ok((stream, peer)) => {
                     let receiver = Arc::clone(&receiver);
@@ -141,6 +142,7 @@ impl Receiver {
                 }
             }
         }
+
         let _ = timeout(SHUTDOWN_GRACE, graceful.shutdown()).await;
         Ok(())
     }
@@ -161,6 +163,7 @@ impl Receiver {
                 async move { Ok::<_, Infallible>(receiver.respond(request, peer.ip()).await) }
             })
         };
+
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
         let serve_result = match tls {
@@ -174,6 +177,7 @@ impl Receiver {
                 Err(_) => return self.record_rejection(peer.ip(), "it connected without TLS"),
             },
         };
+
         if let Err(error) = serve_result
             // Load balancers connect and disconnect as a health check.
             && !error.is_closed()
@@ -211,17 +215,20 @@ impl Receiver {
         if request.method() != Method::POST {
             return Err(rejection(StatusCode::METHOD_NOT_ALLOWED, "only POST is accepted"));
         }
+
         let (head, body) = request.into_parts();
         let authentication = self.authenticator.check_headers(&head.headers);
         if authentication == Authentication::Rejected {
             return Err(rejection(StatusCode::UNAUTHORIZED, "unknown token"));
         }
+
         let too_large = || {
             rejection(
                 StatusCode::PAYLOAD_TOO_LARGE,
                 format!("the body is longer than {} bytes", self.max_body_bytes),
             )
         };
+
         // A body without a declared length reserves the maximum size.
         let body_length = body
             .size_hint()
@@ -231,6 +238,7 @@ impl Receiver {
         if body_length > self.max_body_bytes {
             return Err(too_large());
         }
+
         let timed_out = |_| rejection(StatusCode::REQUEST_TIMEOUT, "the body did not come in time");
         let read_body = async {
             let permit = Arc::clone(&self.body_budget).acquire_many_owned(bytes_to_kib(body_length)).await;
@@ -244,11 +252,13 @@ impl Receiver {
                 rejection(StatusCode::BAD_REQUEST, "the body broke off")
             }
         })?;
+
         if authentication == Authentication::NeedsSignature
             && !self.authenticator.is_signed(&head.headers, &body)
         {
             return Err(rejection(StatusCode::UNAUTHORIZED, "unknown token, and no valid signature"));
         }
+
         let hook = parse_hook(&body)
             .await
             .map_err(|reason| rejection(StatusCode::BAD_REQUEST, format!("not an event: {reason}")))?;
@@ -257,6 +267,7 @@ impl Receiver {
             hook: self.filter.apply(hook),
             payload: body.into(),
         };
+
         let (reply, receipt_receiver) = oneshot::channel();
         self.writer.submit(WriteRequest { delivery, reply });
         match receipt_receiver.await {
@@ -302,6 +313,7 @@ fn deduplication_key(headers: &HeaderMap, body: &[u8]) -> String {
     if let Some(key) = header("idempotency-key").or(header("webhook-id")) {
         return format!("key {key}");
     }
+
     let body_sha256 = files::sha256_hex(body);
     match header("x-gitlab-event-uuid") {
         // Events that trigger one another share a UUID, so the body's hash is added.
@@ -330,11 +342,13 @@ impl RejectionLog {
             *suppressed_count += 1;
             return;
         }
+
         let suffix = if *suppressed_count == 0 {
             String::new()
         } else {
             format!("; {suppressed_count} more were refused since the last message")
         };
+
         *last_logged_at = Some(Instant::now());
         *suppressed_count = 0;
         cli::warn(format!("{peer}: {reason}{suffix}"));

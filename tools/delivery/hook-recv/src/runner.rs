@@ -26,10 +26,12 @@ pub(crate) fn run(args: &CommandArgs, spool: &std::path::Path, id: u64) -> cli::
     let Some((slot, _lock)) = acquire_slot(spool, args.parallel)? else { return Ok(Answer::No) };
     let mut spool = Spool::open(spool)?;
     report_interrupted(&mut spool, slot)?;
+
     let Some(ClaimedEvent { mut event, payload }) = spool.claim(id, slot).unavailable(&context)? else {
         return Ok(Answer::No);
     };
     event.payload = Some(serde_json::from_slice(&payload).invalid(&context)?);
+
     let command_result = match run_job(build_job(args, &event)?, &stop) {
         Ok(end) => classify_exit(end, event.tries, args.tries),
         Err(error) => {
@@ -74,12 +76,14 @@ fn build_job(args: &CommandArgs, event: &HookEvent) -> cli::Result<ProcessSpec> 
     let context = "starting the command";
     let mut event_json = serde_json::to_vec(event).invalid(context)?;
     event_json.push(b'\n');
+
     // The command's output goes to standard error, since standard output is for records.
     let stderr_sink = || -> io::Result<OutputSink> {
         Ok(OutputSink::File(File::from(io::stderr().as_fd().try_clone_to_owned()?)))
     };
     let mut command = Command::new(&args.command[0]);
     command.args(&args.command[1..]);
+
     Ok(ProcessSpec {
         command,
         input: Arc::new(event_json),
@@ -128,6 +132,7 @@ fn log_result(event: &HookEvent, result: &CommandResult) {
         event.project.as_deref().unwrap_or_default(),
         event.git_ref.as_deref().unwrap_or_default()
     );
+
     let detail = match (result.exit_status, result.reason) {
         (Some(status), _) => format!("the command answered {status}"),
         (None, Some("timeout")) => "the command took longer than --timeout and was stopped".to_owned(),
@@ -159,6 +164,7 @@ mod tests {
         ] {
             assert_eq!(classify_exit(Some(end), tries, 2).state, HookState::Failed, "{end:?}");
         }
+
         assert_eq!(classify_exit(None, 1, 2).state, HookState::CutOff);
     }
 }

@@ -82,6 +82,7 @@ impl<'a> Scheduler<'a> {
             }
             self.wait(wakeups);
         }
+
         // Running commands outlive this process, unless it is PID 1 of a container.
         let deadline = Instant::now() + SHUTDOWN_GRACE;
         while std::process::id() == 1 && !self.started_event_ids.is_empty() && Instant::now() < deadline {
@@ -97,6 +98,7 @@ impl<'a> Scheduler<'a> {
             self.write_metrics(counters).unwrap_or_else(|error| cli::warn(error.to_string()));
             self.status_checked_at = Some(Instant::now());
         }
+
         if is_due(
             self.checkpointed_at,
             if self.wal_pages < LARGE_WAL_PAGES { CHECKPOINT_INTERVALS.0 } else { CHECKPOINT_INTERVALS.1 },
@@ -105,6 +107,7 @@ impl<'a> Scheduler<'a> {
             self.checkpointed_at = Some(Instant::now());
             self.wal_pages = 0;
         }
+
         if is_due(self.pruned_at, PRUNE_INTERVAL) {
             self.spool.prune(*self.args.keep).unavailable("forgetting old events")?;
             self.pruned_at = Some(Instant::now());
@@ -135,6 +138,7 @@ impl<'a> Scheduler<'a> {
         if self.started_event_ids.len() >= parallel {
             return Ok(());
         }
+
         // Commands of an earlier run may still be running, and new processes may not have claimed their
         // events yet.
         let inherited_count =
@@ -149,6 +153,7 @@ impl<'a> Scheduler<'a> {
         for id in ready_ids {
             self.spawn_runner(id)?;
         }
+
         Ok(())
     }
 
@@ -158,15 +163,18 @@ impl<'a> Scheduler<'a> {
         process.arg("run").arg(id.to_string()).arg("--spool").arg(&self.args.spool);
         process.args(["--parallel", &parallel.to_string(), "--tries", &tries.to_string()]);
         process.args(["--timeout", &timeout.to_string(), "--"]).args(command);
+
         for token in &self.args.tokens {
             if let SecretRef::Env(name) = token {
                 process.env_remove(name);
             }
         }
+
         process.stdin(Stdio::null()).stdout(Stdio::null());
         // The runner finishes its command, and records the result, also after the receiver was stopped.
         let mut child = process::spawn_detached(&mut process).context("starting a command")?;
         self.started_event_ids.insert(id);
+
         let wakeup_sender = self.wakeup_sender.clone();
         thread::spawn(move || {
             if !child.wait().is_ok_and(|status| status.success()) {

@@ -109,6 +109,7 @@ impl Spool {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
             created => drop(created.context(&context)?),
         }
+
         let database = Connection::open(path).unavailable(&context)?;
         database.busy_timeout(Duration::from_secs(30)).unavailable(&context)?;
         let mut spool = Self { path: path.to_owned(), database, wal_pages: Arc::default() };
@@ -116,6 +117,7 @@ impl Spool {
             Some(rusqlite::ErrorCode::NotADatabase) => Error::invalid(&context, "not a spool of hook-recv"),
             _ => Error::unavailable(&context, error),
         })?;
+
         match spool.schema_version().unavailable(&context)? {
             SCHEMA_VERSION => {
                 spool.database.execute_batch(HISTORY_INDEX).unavailable(&context)?;
@@ -145,6 +147,7 @@ impl Spool {
     fn initialize(&mut self) -> rusqlite::Result<()> {
         self.database.pragma_update(None, "journal_mode", "wal")?;
         self.database.pragma_update(None, "synchronous", "full")?;
+
         // Checkpoints are left to `checkpoint`, so that they do not delay a write that a client waits for.
         self.database.pragma_update(None, "wal_autocheckpoint", 0)?;
         let wal_pages = Arc::clone(&self.wal_pages);
@@ -155,6 +158,7 @@ impl Spool {
         if self.schema_version()? > 0 {
             return Ok(());
         }
+
         self.write(|transaction| {
             // Another process may have created the schema in the meantime.
             let version: u32 = transaction.query_row("pragma user_version", [], |row| row.get(0))?;
@@ -321,6 +325,7 @@ fn store_delivery(transaction: &Transaction, delivery: &Delivery, now: i64) -> r
         }
         transaction.execute("update events set key = key || ' ' || id where id = ?", [id])?;
     }
+
     let (state, reason) = match hook.action {
         BuildAction::Build if RefHistory::load(transaction, hook)?.is_ahead_of(hook) => {
             (HookState::Joined, Some("late"))
@@ -336,6 +341,7 @@ fn store_delivery(transaction: &Transaction, delivery: &Delivery, now: i64) -> r
             )?
             .execute(params![hook.project, hook.git_ref])?;
     }
+
     transaction
         .prepare_cached(
             "insert into events (key, event, project, ref, sha, before, mr_iid, user, received_ms, state, why, due_ms, payload)
@@ -515,6 +521,7 @@ mod tests {
         assert!(receipts[1].is_duplicate);
         spool.claim(receipts[0].id, 1).unwrap().unwrap();
         spool.finish(receipts[0].id, &DONE_RESULT).unwrap();
+
         assert_eq!(
             spool.store(&[push("a", "0", "1", BuildAction::Build)]).unwrap()[0].state,
             HookState::Done
@@ -528,6 +535,7 @@ mod tests {
             .store(&[push("a", "0", "1", BuildAction::Build), push("b", "1", "2", BuildAction::Build)])
             .unwrap();
         assert_eq!(states(&spool), ["joined", "pending"]);
+
         // A late delivery of the earlier push, then a rollback.
         spool.store(&[push("c", "0", "1", BuildAction::Build)]).unwrap();
         assert_eq!(states(&spool), ["joined", "pending", "joined"]);
@@ -564,6 +572,7 @@ mod tests {
             .store(&[push("c", "2", "3", BuildAction::Build), push("d", "3", "1", BuildAction::Build)])
             .unwrap();
         assert_eq!(states(&spool), ["done", "running", "joined", "pending"]);
+
         // The event of the push to 9 was lost.
         assert_eq!(
             spool.store(&[push("e", "9", "2", BuildAction::Build)]).unwrap()[0].state,
@@ -590,6 +599,7 @@ mod tests {
         assert!(spool.claim(1, 2).unwrap().is_none(), "it was started before");
         spool.store(&[push("b", "1", "2", BuildAction::Build)]).unwrap();
         assert!(spool.ready_events(9).unwrap().is_empty() && spool.claim(2, 2).unwrap().is_none());
+
         // The event is due for a retry, but a newer one replaces it.
         spool
             .finish(1, &CommandResult { state: HookState::Pending, exit_status: Some(3), ..DONE_RESULT })
@@ -618,10 +628,12 @@ mod tests {
         for key in 0..9 {
             spool.store(&[push(&key.to_string(), "0", "1", BuildAction::Build)]).unwrap();
         }
+
         let pages_before = spool.wal_pages();
         Spool::open(&dir.path().join("s")).unwrap().checkpoint().unwrap();
         spool.store(&[push("a", "0", "1", BuildAction::Build)]).unwrap();
         assert!(spool.wal_pages() < pages_before, "{pages_before} pages, and then {}", spool.wal_pages());
+
         let locks = std::fs::read_to_string("/proc/locks").unwrap();
         let file = std::fs::metadata(dir.path().join("s")).unwrap();
         let inode = std::os::unix::fs::MetadataExt::ino(&file);

@@ -47,10 +47,12 @@ fn run(mut spool: Spool, requests: &Receiver<WriteRequest>, wakeup_sender: &Send
             deliveries.push(next_request.delivery);
             replies.push(next_request.reply);
         }
+
         let receipts = spool.store(&deliveries);
         if let Err(error) = &receipts {
             cli::warn(format!("keeping {} deliveries: {error}", deliveries.len()));
         }
+
         let receipts = receipts.unwrap_or_default();
         let results = receipts.into_iter().map(Some).chain(std::iter::repeat(None));
         for (reply, receipt) in replies.into_iter().zip(results) {

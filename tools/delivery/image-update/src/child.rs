@@ -23,6 +23,7 @@ pub(crate) fn run(command: &mut Command) -> cli::Result<Output> {
     let context = format!("running {}", command.get_program().display());
     let options = RunOptions { max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(TIMEOUT) };
     let output = process::run(command, &options).context(&context)?;
+
     match output.exit {
         ProcessExit::Code(code) => Ok(Output {
             status: u8::try_from(code).unwrap_or(1),

@@ -79,6 +79,7 @@ pub(crate) fn run(job_path: &Path, out: &mut Out) -> cli::Result {
             }
         }
     }
+
     write_json(&job_path.with_extension("report"), &report)?;
     Ok(Answer::Yes)
 }
@@ -100,6 +101,7 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
     if versions.status != 0 {
         return Ok(Outcome::Status(versions.status));
     }
+
     let versions: Vec<ChartImage> = versions.records();
     let Some(running) = running_release(task, &versions) else { return Ok(Outcome::Status(2)) };
     let mut history = Vec::new();
@@ -117,6 +119,7 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
         }
         history = output.records();
     }
+
     let mut tag_watch = Command::new("tag-watch");
     tag_watch.args(&task.selection_options).args(&task.registry_options).args(history_options(&history));
     let selection = child::run(tag_watch.arg("--").arg(running.reference(&task.image)))?;
@@ -125,17 +128,20 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
         // Git knows when the running image was released.
         return Ok(Outcome::NeedsHistory);
     }
+
     selection.print_messages();
     let Some(choice) = choice else { return Ok(Outcome::Status(selection.status.max(1))) };
     report_held_back(task, &choice, &history);
     if selection.status != 0 {
         return Ok(Outcome::Status(selection.status));
     }
+
     let status = u8::from(["unsigned", "withheld"].iter().any(|reason| choice.skipped.contains_key(*reason)));
     let next = next_release(task, &running, &choice);
     if next == running && (!has_history || choice.held_back.is_empty()) {
         return Ok(Outcome::Status(status));
     }
+
     if next != running && !task.has_key && !Path::new(KEYS_FILE).exists() {
         cli::warn_with_hint(
             format!(
@@ -150,14 +156,17 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
         );
         return Ok(Outcome::Status(2));
     }
+
     if !has_history {
         return Ok(Outcome::NeedsHistory);
     }
+
     // For the running release, this only records a revert.
     let mut options = task.registry_options.clone();
     if task.follows_digest {
         options.push("--moving-tag".to_owned());
     }
+
     options.extend(task.chart.as_ref().map(|_| "--bump=patch".to_owned()));
     let files: Vec<_> = [&task.file].into_iter().chain(&task.chart).collect();
     let edit = helm_bump("release", &next.reference(&task.image), &options, &files)?;
@@ -196,6 +205,7 @@ fn history_options(history: &[ChartImage]) -> BTreeSet<String> {
         let tag = if release.tag_rolled_back == Some(true) { release.tag.as_ref() } else { None };
         options.extend(release.digest.iter().chain(tag).map(|name| format!("--rolled-back={name}")));
     }
+
     options.extend(
         history
             .last()
@@ -226,6 +236,7 @@ fn report_held_back(task: &Task, choice: &TagChoice, history: &[ChartImage]) {
             Release { tag: release.tag.clone(), digest }
         });
         let is_withdrawn = name.is_some();
+
         cause = name.or(cause);
         let Some(cause) = &cause else { continue };
         let reason = if is_withdrawn {

@@ -78,6 +78,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if let Some(job) = &args.edit {
         return edit::run(job, out);
     }
+
     let is_plan = args.plan || args.operands.iter().any(|operand| operand.as_os_str() == "plan");
     let operand =
         args.operands.iter().rfind(|operand| operand.as_os_str() != "plan" && operand.as_os_str() != "apply");

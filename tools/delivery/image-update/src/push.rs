@@ -41,10 +41,12 @@ pub(crate) fn run(settings: &Settings, is_plan: bool, out: &mut Out) -> cli::Res
         let output = child::run(command.arg("--").arg(&program).arg("--edit").arg(&job_path))?;
         Ok((output, EditReport::take(&job_path)?))
     };
+
     let (mut output, mut report) = push(Attempt::Shallow)?;
     if report.needs_history {
         (output, report) = push(Attempt::Direct)?;
     }
+
     let is_refused =
         output.records::<ChartPush>().iter().any(|record| record.error.as_deref() == Some("refused"));
     if is_refused && settings.can_open_merge_request() {
@@ -70,6 +72,7 @@ pub(crate) fn run(settings: &Settings, is_plan: bool, out: &mut Out) -> cli::Res
             proposal.print_messages();
         }
     }
+
     out.write_rows(&output.stdout)?;
     output.print_messages();
     Ok(Answer::ChildStatus(if output.status == 0 { report.status } else { output.status }))

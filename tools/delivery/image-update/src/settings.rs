@@ -119,6 +119,7 @@ impl Settings {
                 "it has no section image_updates, or no endpoints.charts",
             ));
         };
+
         let logins = document.logins.unwrap_or_default();
         Ok(Self {
             repository,
@@ -179,6 +180,7 @@ impl Settings {
                 "logins.registry is not used: the images are in several registries, and image_updates.image is in none of them",
             );
         }
+
         let other_cas = self.write_other_cas(directory)?;
         let secret = login.password.as_ref().or(login.token.as_ref());
         let login_option = login
@@ -187,6 +189,7 @@ impl Settings {
             .zip(host)
             .zip(secret)
             .map(|((user, host), secret)| format!("{user}@{host}={secret}"));
+
         let to_task = |image: &WatchedImage| {
             let ca_file = if Some(host_of(&image.name)) == host { &login.ca_file } else { &other_cas };
             Task {
@@ -218,6 +221,7 @@ impl WatchedImage {
             ("require-platform", self.require_platform.as_ref()),
             ("max-inspect", Some(&self.max_inspect.unwrap_or(DEFAULT_MAX_INSPECT).to_string())),
         ]);
+
         all.extend(options(self.ignore.iter().flatten().map(|pattern| ("ignore", Some(pattern)))));
         for (flag, is_set) in [("--prereleases", self.prereleases), ("--any-series", self.any_series)] {
             if is_set == Some(true) {

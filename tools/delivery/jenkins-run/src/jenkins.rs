@@ -218,6 +218,7 @@ impl JenkinsClient<'_> {
         for (name, value) in crumb {
             request = request.header(name, value);
         }
+
         let unvalidated_names = job.unvalidated(parameters);
         self.client.send_once(&request, |response| {
             let item_id = response.header("location").and_then(parse_queue_id);
@@ -297,6 +298,7 @@ impl JenkinsClient<'_> {
         }) {
             return Ok(Some(ExistingBuild { build_ref: BuildRef::Queued(item.id), actions: item.actions }));
         }
+
         let mut builds = self.builds()?.into_iter();
         let existing_build = builds
             .find(|build| has_parameter(&build.actions, parameter) && build.result().is_none_or(&is_good));

@@ -134,9 +134,11 @@ impl Job {
                 Error::invalid(context, "it is a folder or a multibranch project, not a job").hint(hint)
             );
         }
+
         if self.buildable == Some(false) {
             return Err(Error::invalid(context, "the job is disabled, or a folder"));
         }
+
         let mut problems = Vec::new();
         let mut seen_names = BTreeSet::new();
         for (name, value) in parameters {
@@ -150,12 +152,15 @@ impl Job {
                 Some(definition) => definition.check(value),
             });
         }
+
         if problems.is_empty() {
             return Ok(());
         }
+
         let error = Error::invalid_all(context, problems);
         let defined_names: BTreeSet<_> =
             self.definitions().map(|definition| definition.name.as_str()).collect();
+
         Err(if defined_names.is_empty() {
             error.hint("it has none; a pipeline's own parameters exist after its first run")
         } else if seen_names.iter().all(|name| defined_names.contains(name.as_str())) {

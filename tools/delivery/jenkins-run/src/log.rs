@@ -52,6 +52,7 @@ impl LogFollower {
         if response.status() == 404 {
             return Ok(Ok(LogStatus::Missing));
         }
+
         let response = response.error_for_status()?;
         let numeric_header = |name| response.header(name).and_then(|size| size.trim().parse::<u64>().ok());
         let log_size = numeric_header("x-text-size")
@@ -68,11 +69,13 @@ impl LogFollower {
             }
             return Ok(Ok(if has_more { LogStatus::More } else { LogStatus::Complete }));
         }
+
         match self.copy(response.reader(), out) {
             Ok(Ok(())) => {}
             Ok(Err(error)) => return Ok(Err(error)),
             Err(error) => return Err(to_http_error(error)),
         }
+
         self.offset = log_size;
         self.partial_bytes = 0;
         Ok(Ok(if has_more { LogStatus::More } else { LogStatus::Complete }))
@@ -105,6 +108,7 @@ impl LogFollower {
                 out.write_all(b"\r")?;
             }
         }
+
         while let Some(index) = bytes.iter().position(|byte| *byte == b'\r') {
             out.write_all(&bytes[..index])?;
             bytes = &bytes[index + 1..];

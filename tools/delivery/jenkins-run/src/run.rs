@@ -28,6 +28,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
     let idempotency_key = idempotency_parameter(args)?;
     let job = jenkins.job()?;
     job.validate(&args.job, &args.all_parameters())?;
+
     let mut log: Box<dyn Write> = match &args.out {
         Some(path) => Box::new(File::create(path).context(format!("writing {}", path.display()))?),
         None => Box::new(InterruptibleWriter::new(io::stderr())),
@@ -42,13 +43,16 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
         out.emit(&build)?;
         return Ok(Answer::Yes);
     };
+
     if args.out.is_none() {
         cli::Progress::stop();
     }
+
     let mut follow_result = follow(&jenkins, args, build_ref, &mut build, &mut *log);
     if follow_result.is_err() && run_context.stop.signal().is_some() && args.cancel_on_signal {
         follow_result = cancel(args, build_ref, &mut build);
     }
+
     out.emit(&build)?;
     follow_result
         .map(|()| Answer::from(build.result.is_some_and(|result| is_success(result, args.allow_unstable))))
@@ -68,6 +72,7 @@ fn connect<'a>(args: &Args, run_context: &'a RunContext) -> Result<JenkinsClient
 fn idempotency_parameter(args: &Args) -> Result<Option<&(String, String)>> {
     let Some(name) = &args.idempotency_param else { return Ok(None) };
     let parameter = args.parameters.iter().find(|(candidate, _)| candidate == name);
+
     // With such a value, every later run would mistake the first build for its own.
     if let Some((_, value)) =
         parameter.filter(|(_, value)| value == "null" || !value.contains(char::is_alphanumeric))
@@ -75,6 +80,7 @@ fn idempotency_parameter(args: &Args) -> Result<Option<&(String, String)>> {
         let reason = format!("--idempotency-param {name}: `{value}` identifies no run: is a variable unset?");
         return Err(Error::invalid("reading arguments", reason));
     }
+
     parameter.map(Some).ok_or_else(|| {
         Error::invalid("reading arguments", format!("--idempotency-param {name}: no --param sets it"))
             .hint(format!("add --param {name}=TEXT, with a text that stays the same when this runs again"))
@@ -99,6 +105,7 @@ fn start_or_attach(
     let mut crumb = Vec::new();
     let mut has_triggered = false;
     let mut is_accepted = false;
+
     loop {
         if let Some(idempotency_key) = idempotency_key
             && let Some(existing_build) =
@@ -116,6 +123,7 @@ fn start_or_attach(
             }
             return Ok((Some(existing_build.build_ref), !has_triggered));
         }
+
         if !is_accepted {
             let response = jenkins.trigger(&parameters, job, &crumb);
             has_triggered = true;
@@ -161,6 +169,7 @@ fn start_or_attach(
                 Err(error) => return Err(error),
             }
         }
+
         if started_at.elapsed() > *args.retry_timeout {
             return Err(Error::unavailable(context, "the server accepts no builds"));
         }
@@ -190,6 +199,7 @@ fn follow(
     };
     build.number = Some(number);
     stream_log(jenkins, args, number, out)?;
+
     loop {
         let state = jenkins.build(number)?;
         build.url.clone_from(&state.url);
@@ -210,6 +220,7 @@ fn wait_for_start(jenkins: &JenkinsClient, args: &Args, build_ref: BuildRef) -> 
     };
     let mut wait_reason = None;
     let mut missing_since = None::<Instant>;
+
     loop {
         match jenkins.queue_item(id)? {
             Some(item) if item.cancelled == Some(true) => return Ok(None),
@@ -237,6 +248,7 @@ fn wait_for_start(jenkins: &JenkinsClient, args: &Args, build_ref: BuildRef) -> 
                 None => {}
             },
         }
+
         wait_for_next_poll(jenkins, args)?;
     }
 }
@@ -264,6 +276,7 @@ fn stream_log(jenkins: &JenkinsClient, args: &Args, number: u64, out: &mut dyn W
     let build_path = format!("{}/{number}", jenkins.job_path);
     let mut has_ended = false;
     let mut idle_polls = 0;
+
     loop {
         let previous_offset = log.offset();
         let status = jenkins.with_retries(|| {
@@ -274,6 +287,7 @@ fn stream_log(jenkins: &JenkinsClient, args: &Args, number: u64, out: &mut dyn W
         if is_complete || has_ended && idle_polls >= MAX_IDLE_POLLS {
             return Ok(());
         }
+
         has_ended = has_ended || jenkins.build(number)?.result().is_some();
         if !has_ended || idle_polls > 0 {
             wait_for_next_poll(jenkins, args)?;
@@ -287,10 +301,12 @@ fn cancel(args: &Args, build_ref: BuildRef, build: &mut Build) -> Result<()> {
     let jenkins = connect(args, &run_context)?;
     let build_ref = build.number.map_or(build_ref, BuildRef::Started);
     jenkins.cancel(build_ref)?;
+
     let BuildRef::Started(number) = build_ref else {
         build.result = Some(BuildResult::Cancelled);
         return Ok(());
     };
+
     loop {
         let state = jenkins.build(number)?;
         if let Some(result) = state.result() {

@@ -44,6 +44,7 @@ impl Baseline {
                 }
             }
         }
+
         Ok(baseline)
     }
 

@@ -28,10 +28,12 @@ impl Tally {
         if is_stale {
             counts.why.push(format!("{file} is from an earlier run"));
         }
+
         let unknown_elements = report.unknown_elements.iter();
         counts.why.extend(
             unknown_elements.map(|element| format!("{file} has {element}, whose meaning is unknown")),
         );
+
         for mismatch in report.mismatches {
             let mismatch = CounterMismatch {
                 file: file.to_owned(),
@@ -40,6 +42,7 @@ impl Tally {
                 said: mismatch.declared_count,
                 counted: mismatch.actual_count,
             };
+
             // A failure that appears only in a counter still fails the build.
             if !baseline.accept_unlisted(&mismatch) {
                 counts.why.push(format!(
@@ -49,11 +52,13 @@ impl Tally {
             }
             counts.mismatches.push(mismatch);
         }
+
         for case in report.cases {
             counts.tests += 1;
             if let Some(time) = case.time_s {
                 counts.time_s = Some(counts.time_s.unwrap_or_default() + time);
             }
+
             let (count, outcome) = match &case.outcome {
                 Outcome::Passed(_) => (&mut counts.passed, None),
                 Outcome::Skipped(_) => (&mut counts.skipped, None),
@@ -62,6 +67,7 @@ impl Tally {
                 Outcome::Error(cause) => (&mut counts.errors, Some((TestOutcome::Error, cause))),
             };
             *count += 1;
+
             let Some((outcome, cause)) = outcome else { continue };
             let is_flaky = outcome == TestOutcome::Flaky;
             let is_known = !is_flaky && baseline.tests.contains(&(case.class.clone(), case.name.clone()));
@@ -86,6 +92,7 @@ impl Tally {
         if limits.fail_on_flaky && flaky > 0 {
             reasons.push(format!("{flaky} passed only after a retry"));
         }
+
         if let Some(max_pct) =
             limits.max_skipped_pct.filter(|max_pct| skipped * 100 > u64::from(*max_pct) * tests)
         {
@@ -96,14 +103,17 @@ impl Tally {
                 unread.unmatched_patterns.iter().map(|pattern| format!("{pattern} matches no test report")),
             );
         }
+
         // The missing tests may be in the reports that could not be read.
         let ran = tests.saturating_sub(skipped);
         if ran < limits.min_tests && unread.is_complete() {
             let others = if skipped > 0 { format!(" ran and {skipped} were skipped") } else { String::new() };
             reasons.push(format!("{ran} tests{others}, --min-tests is {}", limits.min_tests));
         }
+
         self.counts.pass = unread.verdict(reasons);
         self.counts.unread.clone_from(&unread.files);
+
         // Round to milliseconds, the precision of reports.
         self.counts.time_s = self.counts.time_s.map(|time| (time * 1000.0).round() / 1000.0);
         for (failure, case) in &mut self.failures {
@@ -212,6 +222,7 @@ mod tests {
             evaluate(flaky_and_skipped, &[], &Limits { max_skipped_pct: Some(49), ..LIMITS }).pass,
             Some(false)
         );
+
         assert_eq!(
             evaluate(flaky_and_skipped, &[], &Limits { fail_on_flaky: true, ..LIMITS }).pass,
             Some(false)
@@ -242,6 +253,7 @@ mod tests {
             }
             tally.evaluate(&LIMITS, &UnreadReports::default()).0
         };
+
         let earlier_run = run(&[2], &mut Baseline::default());
         for (failures, is_accepted) in [(&[2][..], true), (&[1], true), (&[3], false), (&[2, 1], false)] {
             let mut baseline = Baseline::default();

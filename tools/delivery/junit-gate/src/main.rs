@@ -123,6 +123,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             .is_some_and(|(oldest_allowed, report_time)| report_time < oldest_allowed);
         tally.add(&parsed.name, parsed.report, is_stale, &mut baseline);
     })?;
+
     let limits = Limits {
         max_failures: args.max_failures,
         min_tests: args.min_tests,
@@ -130,6 +131,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         fail_on_flaky: args.flaky == Flaky::Fail,
     };
     let (counts, failures) = tally.evaluate(&limits, &unread_reports);
+
     // Counters that are too low hide nothing: Surefire's cover only the last attempt.
     let excessive_counters = counts.mismatches.iter().filter(|mismatch| mismatch.said > mismatch.counted);
     for mismatch in excessive_counters {
@@ -138,6 +140,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     for (failure, _) in &failures {
         out.emit(failure)?;
     }
+
     out.emit(&counts)?;
     cases.extend(ci_options::gate::failed_verdict("junit-gate", &counts.why));
     cases.extend(failures.into_iter().map(|(_, case)| case));

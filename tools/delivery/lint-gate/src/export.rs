@@ -57,6 +57,7 @@ fn sarif_result(entry: &LintFinding) -> Value {
         "message": {"text": finding.why},
         "partialFingerprints": {FINGERPRINT_KEY: entry.fingerprint},
     });
+
     if let Some(file) = &finding.file {
         let mut location = json!({"artifactLocation": {"uri": values::quoting::percent_encode(file, "/")}});
         if let Some(line) = finding.line {
@@ -67,6 +68,7 @@ fn sarif_result(entry: &LintFinding) -> Value {
     if finding.status == Status::NotApplicable {
         result["suppressions"] = json!([{"kind": "external"}]);
     }
+
     if let Some(is_known) = entry.known {
         result["baselineState"] = json!(if is_known { "unchanged" } else { "new" });
     }
@@ -87,6 +89,7 @@ mod tests {
             why: "m".into(),
             ..records::Finding::default()
         };
+
         let entry = LintFinding { finding, level: LintLevel::Error, fingerprint: "f".into(), known: None };
         let parsed_finding =
             ci_reports::lint::parse(&to_sarif(&[entry]).to_string()).unwrap().findings.remove(0);

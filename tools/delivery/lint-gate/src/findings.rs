@@ -64,6 +64,7 @@ impl FindingCollector {
         let counts = LintCounts::default();
         let findings = Vec::new();
         let occurrences = HashMap::new();
+
         Self {
             counts,
             sources,
@@ -84,6 +85,7 @@ impl FindingCollector {
             self.derived_findings.extend(report.findings);
             return;
         }
+
         for diagnostic in report.findings {
             let finding = self.normalize(diagnostic);
             self.findings.push(finding);
@@ -95,10 +97,12 @@ impl FindingCollector {
         if self.derived_findings.is_empty() {
             return;
         }
+
         let mut originals: HashMap<_, u32> = HashMap::new();
         for LintFinding { finding, .. } in &self.findings {
             *originals.entry((finding.check.clone(), finding.why.clone())).or_default() += 1;
         }
+
         for diagnostic in std::mem::take(&mut self.derived_findings) {
             if let Some(count @ 1..) =
                 originals.get_mut(&(diagnostic.rule.clone(), diagnostic.message.clone()))
@@ -117,6 +121,7 @@ impl FindingCollector {
         if let (Some(line), None) = (diagnostic.line, &source_line) {
             self.missing_lines.push(format!("{path} line {line}"));
         }
+
         // Without the source line, use the message, minus its digits, which may be line numbers.
         let identity = source_line
             .clone()
@@ -124,6 +129,7 @@ impl FindingCollector {
         let hash = files::sha256_hex(format!("{}\0{path}\0{identity}", diagnostic.rule).as_bytes());
         let occurrence = self.occurrences.entry(hash.clone()).or_default();
         *occurrence += 1;
+
         let fingerprint = if *occurrence == 1 {
             hash
         } else {
@@ -180,6 +186,7 @@ impl FindingCollector {
                 entry.finding.status = Status::Fail;
             }
         }
+
         if counts.counted > max {
             let level_name = match min_level {
                 LintLevel::Note => "note",
@@ -192,11 +199,13 @@ impl FindingCollector {
                 counts.counted
             ));
         }
+
         counts
             .why
             .extend(unread.unmatched_patterns.iter().map(|pattern| format!("{pattern} matches no report")));
         counts.pass = unread.verdict(&counts.why);
         counts.unread.clone_from(&unread.files);
+
         let sort_key = |entry: &LintFinding| (entry.finding.file.clone(), entry.finding.line);
         self.findings.sort_by_cached_key(sort_key);
         (self.counts, self.findings)
@@ -241,6 +250,7 @@ mod tests {
         let (_, baseline_findings) = evaluate(&[(1, "error")], "goto a;\n", None, 0);
         let (moved_counts, _) = evaluate(&[(3, "error")], "\n\n  goto  a;\n", Some(&baseline_findings), 0);
         assert_eq!((moved_counts.pass, moved_counts.known), (Some(true), 1));
+
         let (repeated_counts, _) =
             evaluate(&[(1, "error"), (2, "error")], "goto a;\ngoto a;\n", Some(&baseline_findings), 0);
         assert_eq!(

@@ -134,6 +134,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             }
             collector.add(&parsed.name, parsed.report);
         })?;
+
     collector.add_derived_findings();
     if let [first_location, ..] = collector.missing_lines() {
         let count = collector.missing_lines().len();
@@ -143,6 +144,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         );
         cli::warn_with_hint(message, "give the folder of the sources with --source");
     }
+
     let min_level = match args.fail_on {
         Level::Note => LintLevel::Note,
         Level::Warning => LintLevel::Warning,
@@ -164,6 +166,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             out.write(format!("{report_json:#}\n").as_bytes())?;
         }
     }
+
     cases.extend(ci_options::gate::failed_verdict("lint-gate", &counts.why));
     cases.extend(findings.iter().map(|finding| TestCase::from(&finding.finding)));
     unread_reports.answer(counts.pass)

@@ -68,6 +68,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::create_dir_all(dir.path().join("src/main")).unwrap();
         std::fs::write(dir.path().join("src/main/A.java"), "class A {\n\tint  x;\n}\n").unwrap();
+
         let mut sources = Sources::new(dir.path());
         let path = |path: &str, roots: &[&str]| {
             let roots = roots.iter().map(|root| (*root).to_owned()).collect();
@@ -76,6 +77,7 @@ mod tests {
         let local_path = "src/main/A.java";
         assert_eq!(path("/builds/shop/src/main/A.java", &[]), local_path);
         assert_eq!(path(r"C:\work\src\main\A.java", &[]), local_path);
+
         assert_eq!(path("A.java", &["/other", "/builds/src/main"]), local_path);
         assert_eq!(path("./gone/B.java", &[]), "gone/B.java");
         assert_eq!(path("../../etc/passwd", &[]), "../../etc/passwd");

@@ -67,6 +67,7 @@ impl<'a> Checker<'a> {
             Some("not_found") => self.warn_not_found(workload, &target),
             Some(_) => cli::warn(format!("{target}: {reason}")),
         }
+
         out.emit(&self.to_record(&target, unchecked_containers, error))?;
         if error == Some("timeout") {
             return Err(Error::unavailable(
@@ -88,6 +89,7 @@ impl<'a> Checker<'a> {
             if workloads.is_empty() && !checked.is_empty() {
                 return Ok(Answer::from(!has_failed));
             }
+
             if workloads.is_empty() && (!self.may_still_arrive() || self.stop.sleep(POLL_INTERVAL)) {
                 cli::warn(format!(
                     "{}: no workload with these labels uses the image's repository",
@@ -96,6 +98,7 @@ impl<'a> Checker<'a> {
                 out.emit(&self.to_record(&self.record.target, Vec::new(), Some("not_found")))?;
                 return Ok(Answer::No);
             }
+
             for (kind, name) in workloads {
                 match self.check((kind, &name), out) {
                     Ok(answer) => has_failed |= answer == Answer::No,
@@ -126,6 +129,7 @@ impl<'a> Checker<'a> {
                     }
                     workloads => workloads.context(format!("asking {}", self.client.server()))?,
                 };
+
             for (name, Workload { containers, .. }) in workloads {
                 let container_name = self.args.container.as_deref();
                 if containers.is_empty()
@@ -142,6 +146,7 @@ impl<'a> Checker<'a> {
                 }
             }
         }
+
         Ok(selected)
     }
 
@@ -150,6 +155,7 @@ impl<'a> Checker<'a> {
         let image = &self.args.image;
         let container = self.args.container.as_deref();
         let mut snapshot = self.poll(workload)?;
+
         loop {
             let progress = snapshot.progress();
             let should_keep_waiting = match &progress {
@@ -161,6 +167,7 @@ impl<'a> Checker<'a> {
             if !should_keep_waiting {
                 return self.evaluate(&snapshot, progress);
             }
+
             if self.stop.sleep(POLL_INTERVAL) {
                 return Err(Error::unavailable(format!("waiting for {}", workload.1), self.stop.reason()));
             }
@@ -186,6 +193,7 @@ impl<'a> Checker<'a> {
             Progress::Failed(error, reason) => (Some(error), reason),
             Progress::Pending(reason) => (Some("timeout"), reason),
         };
+
         Ok(CheckResult {
             images,
             unchecked_containers: snapshot.unchecked_containers(image, container),
@@ -232,6 +240,7 @@ impl<'a> Checker<'a> {
         let suggestions: Vec<_> =
             other_kinds.iter().map(|other_kind| format!("--{} {name}", other_kind.name())).collect();
         let message = format!("{target}: there is no such {}", kind.name());
+
         if suggestions.is_empty() {
             cli::warn(message);
         } else {

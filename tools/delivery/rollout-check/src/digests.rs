@@ -45,6 +45,7 @@ impl ImageDigests {
         if running.digest == self.pushed_digest {
             return Ok(true);
         }
+
         let pushed_platforms = self.platforms()?;
         if pushed_platforms
             .iter()
@@ -52,12 +53,14 @@ impl ImageDigests {
         {
             return Ok(true);
         }
+
         // containerd identifies images by their config. If two images share one, it may report the name and
         // digest of either (tests/fixtures/image-ids.json: twin).
         let Some(reported_image) = &running.image else { return Ok(false) };
         if let Some(is_same) = self.comparisons.get(&reported_image.to_string()) {
             return Ok(*is_same);
         }
+
         let running_platforms = match self.fetch_platforms(reported_image) {
             // The other image may be inaccessible, or deleted.
             Err(error) if error.kind() == FaultKind::Invalid => {
@@ -79,6 +82,7 @@ impl ImageDigests {
         if let Some(is_same) = self.comparisons.get(&reference.to_string()) {
             return *is_same;
         }
+
         let named_platforms = self.fetch_platforms(reference).unwrap_or_default();
         let is_same =
             self.platforms().is_ok_and(|pushed_platforms| shares_config(&named_platforms, &pushed_platforms));
@@ -120,6 +124,7 @@ impl ImageDigests {
         } else {
             vec![source.root.clone()]
         };
+
         let mut platforms = Vec::new();
         for manifest in manifests.iter().filter(|entry| entry.is_manifest()) {
             let config = Manifest::parse(&source.read_document(manifest)?)?.config.digest;
@@ -174,6 +179,7 @@ mod tests {
                 "{id}"
             );
         }
+
         assert!(ImageId::parse("").is_none());
     }
 
@@ -192,6 +198,7 @@ mod tests {
             assert_eq!(image_id.digest.as_str(), recorded_ids["images"][image][digest], "{pod}");
             assert_eq!(image_id.image.is_some(), pod != "imported");
         }
+
         let config = |image: &str| recorded_ids["images"][image]["config"].clone();
         assert_eq!(config("twin"), config("several"), "only the config identifies the twin");
     }

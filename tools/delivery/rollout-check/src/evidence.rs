@@ -44,6 +44,7 @@ impl Evidence {
                 return Err(Error::invalid(format!("reading {file}"), reason));
             }
         }
+
         Ok(if files.is_empty() { None } else { Some(evidence) })
     }
 
@@ -65,6 +66,7 @@ impl Evidence {
             Record::Push(_) | Record::Signature(_) => {}
             Record::Other => return false,
         }
+
         true
     }
 
@@ -83,6 +85,7 @@ impl Evidence {
                 rollout.error = Some(error.to_owned());
             }
         }
+
         Ok(())
     }
 }

@@ -158,6 +158,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Err(Error::invalid("reading arguments", "no workload given")
             .hint("use --deployment, --statefulset, --daemonset, --rollout or --selector"));
     }
+
     let digest = args.digest()?;
     let registry_config = args.registries.access()?;
     let deadline = registry_config.deadline;
@@ -174,6 +175,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         pass: false,
         error: None,
     };
+
     if let Some(evidence) = evidence {
         evidence.verify(&mut digests, &mut rollout)?;
     }
@@ -182,6 +184,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.emit(&rollout)?;
         return Ok(Answer::No);
     }
+
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     // The TLS options are the registry's; the cluster has its own in the kubeconfig.
     let client = args.cluster.client_with_proxy(&args.registries.route.proxy)?.stopped_by(&stop);

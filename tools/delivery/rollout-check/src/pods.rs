@@ -61,6 +61,7 @@ impl Snapshot {
         if workload.desired_pods == 0 {
             return Progress::Failed("no_pods", "it is scaled to 0".to_owned());
         }
+
         if let Some(reason) = find_stuck(&self.pods) {
             return Progress::Failed("stuck", reason);
         }
@@ -71,9 +72,11 @@ impl Snapshot {
                 format!("{reason}; the others wait for this old pod, and it stays until you delete it");
             return Progress::Failed("stuck", reason);
         }
+
         if let Some(reason) = &workload.failure_reason {
             return Progress::Failed("stuck", reason.clone());
         }
+
         // An unscheduled pod has no container statuses.
         let is_ready = |pod: &&Pod| {
             let containers = &pod.status.container_statuses;
@@ -83,6 +86,7 @@ impl Snapshot {
         if workload.is_complete && ready_count >= workload.desired_pods as usize {
             return Progress::Done;
         }
+
         let details = workload.hold_reason.clone().into_iter().chain(self.waiting_reason());
         let details: String = details.map(|details| format!("; {details}")).collect();
         let Workload { desired_pods, old_pods, .. } = workload;
@@ -131,6 +135,7 @@ impl Snapshot {
                 });
             }
         }
+
         Ok(images)
     }
 
@@ -235,6 +240,7 @@ mod tests {
             "spec": {"replicas": 1, "template": {"spec": {"containers": [{"name": "c", "image": "registry.lan/shop/api:1.4"}]}}},
             "status": {"observedGeneration": generation, "replicas": 1, "updatedReplicas": 1, "availableReplicas": 1, "conditions": status},
         });
+
         let pod = json!({"metadata": {"name": "api-1", "namespace": "shop"}, "status": {"containerStatuses": [container]}});
         Snapshot {
             workload: Some(Workload::from_json(WorkloadKind::Deployment, workload)),
@@ -261,6 +267,7 @@ mod tests {
             let progress = build_snapshot(2, &json!([]), &waiting_status).progress();
             assert_eq!(matches!(progress, Progress::Failed("stuck", _)), is_stuck, "{progress:?}");
         }
+
         let deadline_exceeded = json!([{"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded", "message": "late"}]);
         let progress =
             build_snapshot(2, &deadline_exceeded, &json!({"name": "c", "ready": false})).progress();
@@ -294,12 +301,14 @@ mod tests {
             "{}",
             message(&snapshot)
         );
+
         let unscheduled_status = json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": "0/6 nodes are available"}]});
         snapshot.pods[0].status = serde_json::from_value(unscheduled_status).unwrap();
         assert!(
             message(&snapshot).starts_with("0 of 1")
                 && message(&snapshot).ends_with("0/6 nodes are available")
         );
+
         let quota = json!([{"type": "ReplicaFailure", "status": "True", "message": "exceeded quota"}]);
         let snapshot = Snapshot { pods: Vec::new(), ..self::build_snapshot(2, &quota, &json!({})) };
         assert!(message(&snapshot).ends_with("exceeded quota"), "{}", message(&snapshot));

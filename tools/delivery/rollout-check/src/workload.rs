@@ -147,11 +147,13 @@ impl Workload {
             let desired_pods = spec.replicas.unwrap_or(1);
             (desired_pods, status.replicas, status.updated_replicas, status.available_replicas)
         };
+
         let conditions = || status.conditions.iter().flatten();
         let deadline_exceeded = conditions().find(|condition| condition.reason == "ProgressDeadlineExceeded");
         let replica_failure =
             conditions().find(|condition| condition.kind == "ReplicaFailure" && condition.status == "True");
         let is_rollout = kind == WorkloadKind::Rollout;
+
         Self {
             is_observed: observed_generation.is_some_and(|observed| observed >= metadata.generation)
                 && (kind != WorkloadKind::DaemonSet || status.desired_number_scheduled.is_some()),
@@ -200,6 +202,7 @@ impl Workload {
             let owner = metadata.controller();
             owner.is_some_and(|owner| owner.name == name && owner.kind.eq_ignore_ascii_case(kind.name()))
         };
+
         // New pods are identified by their replica set, or by a revision label.
         let mut newest_set = None;
         let mut revision_label = None;
@@ -231,11 +234,13 @@ impl Workload {
                 revision_label = Some((ROLLOUT_HASH_LABEL, object.status.current_pod_hash.clone()));
             }
         }
+
         let is_new = |pod: &Pod| match (&newest_set, &revision_label) {
             (Some(set), _) => pod.metadata.controller().is_some_and(|owner| owner.name == *set),
             (None, Some((label, value))) => pod.metadata.labels.get(*label) == Some(value),
             (None, None) => false,
         };
+
         let pods: Vec<Pod> =
             client.list(&format!("/api/v1/namespaces/{encoded_namespace}/pods"), &query, deadline)?;
         let is_active = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !pod.is_finished();
@@ -244,6 +249,7 @@ impl Workload {
         };
         let (new_pods, old_pods) =
             pods.into_iter().filter(|pod| is_active(pod) && belongs_to_workload(pod)).partition(is_new);
+
         let mut workload = Self::new(kind, &object);
         // After a rollback, the controller keeps the condition of the failed replica set until pods change.
         if let Some(set) = &newest_set {
@@ -333,6 +339,7 @@ mod tests {
                 && daemon_set.desired_pods == 3
                 && daemon_set.hold_reason.is_none()
         );
+
         assert!(!workload(WorkloadKind::DaemonSet, &spec, &json!({"observedGeneration": 2})).is_observed);
         let daemon_set =
             workload(WorkloadKind::DaemonSet, &json!({"updateStrategy": {"type": "OnDelete"}}), &status(1));
@@ -354,6 +361,7 @@ mod tests {
                 && stateful_set.is_ordered
                 && stateful_set.hold_reason.unwrap().contains("below number 2")
         );
+
         assert!(
             !workload(WorkloadKind::StatefulSet, &json!({"podManagementPolicy": "Parallel"}), &status)
                 .is_ordered

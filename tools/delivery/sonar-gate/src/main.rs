@@ -138,6 +138,7 @@ fn fetch_gate(args: &Args, client: &ApiClient, run_context: &RunContext) -> cli:
         let url = client.url_of(&format!("/dashboard?id{query_suffix}"));
         return Ok(status.project_status.into_record(Some(project.to_owned()), None, url));
     };
+
     let report_task = file.parse_document(|text| ReportTask::parse(text).map_err(|reason| vec![reason]));
     let report_task = report_task.map_err(|error| match file {
         Input::File(path) if !path.exists() => error.hint(REPORT_TASK_HINT),
@@ -150,6 +151,7 @@ fn fetch_gate(args: &Args, client: &ApiClient, run_context: &RunContext) -> cli:
             .url_of(&format!("/dashboard?id={}", percent_encode(project.as_deref().unwrap_or_default(), "")))
     };
     let url = report_task.dashboard_url.unwrap_or_else(dashboard);
+
     if task.status != "SUCCESS" {
         let reason = task.error_message.unwrap_or_else(|| "the server gives no reason".to_owned());
         cli::warn(format!(
@@ -160,6 +162,7 @@ fn fetch_gate(args: &Args, client: &ApiClient, run_context: &RunContext) -> cli:
         let gate = ProjectStatus { status: task.status, conditions: Vec::new() };
         return Ok(QualityGate { why: Some(reason), ..gate.into_record(project, None, url) });
     }
+
     let Some(analysis) = task.analysis_id else {
         let context = format!("asking for the task {}", report_task.task_id);
         return Err(Error::invalid(context, "it ended without an analysis"));
@@ -178,9 +181,11 @@ fn wait_for_task(client: &ApiClient, id: &str, run_context: &RunContext) -> cli:
         if !matches!(task.status.as_str(), "PENDING" | "IN_PROGRESS") {
             return Ok(task);
         }
+
         polls += 1;
         let pause = process::backoff_delay(POLL_BACKOFF.0, POLL_BACKOFF.1, polls);
         let remaining_time = run_context.deadline.saturating_duration_since(Instant::now());
+
         if run_context.stop.sleep(pause.min(remaining_time)) || pause >= remaining_time {
             let reason = if run_context.stop.is_requested() {
                 run_context.stop.reason().to_owned()
@@ -207,6 +212,7 @@ fn test_case(condition: &GateCondition) -> TestCase {
         or_unknown(&condition.current),
         or_unknown(&condition.threshold)
     );
+
     let outcome = match condition.status.as_str() {
         "error" => Outcome::Failed(Cause::new("error", message, "")),
         _ => Outcome::Passed(String::new()),

@@ -24,6 +24,7 @@ impl ReportTask {
                 task_ids.len()
             ));
         }
+
         let property = |name: &str| {
             let lines = text.lines().filter_map(|line| line.split_once('='));
             let last_value =
@@ -36,6 +37,7 @@ impl ReportTask {
                 .and_then(|(_, id)| id.split('&').next())
                 .map(str::to_owned)
         };
+
         Ok(Self {
             task_id: property("ceTaskId")
                 .or_else(task_id_from_url)
@@ -102,6 +104,7 @@ impl ProjectStatus {
             current: condition.actual_value,
         });
         let conditions = conditions.collect();
+
         QualityGate {
             project,
             status: self.status.to_ascii_lowercase(),

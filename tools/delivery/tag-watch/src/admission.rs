@@ -55,6 +55,7 @@ impl TagSelector<'_> {
                 return Ok(Some("rolled_back"));
             }
         }
+
         if options.platform.is_some() && !self.image_info(repository, digest.as_str())?.supports_platform {
             return Ok(Some("platform"));
         }
@@ -65,6 +66,7 @@ impl TagSelector<'_> {
                 return Ok(Some("unsigned"));
             }
         }
+
         // A pinned digest tells that the running tag now names another image.
         let has_moved =
             options.key.is_some() && self.image.digest.as_ref().is_some_and(|pinned| pinned != digest);
@@ -79,6 +81,7 @@ impl TagSelector<'_> {
             let reason = format!("{tag} has no real creation time, so its age is unknown");
             return Err(SelectError::NoTag { code: "no_date", reason, hint });
         };
+
         let is_recent = |time| self.options.now.duration_since(time).unwrap_or_default() < min_age;
         let is_too_new = is_recent(since);
         if is_too_new && info.stated_time().is_some_and(|time| !is_recent(time)) {
@@ -88,6 +91,7 @@ impl TagSelector<'_> {
                 cli::rfc3339(since)
             ));
         }
+
         if !is_too_new && info.available_since().is_none() {
             cli::warn_with_hint(
                 format!("{}:{tag} may have been built later than its date", self.choice.image),

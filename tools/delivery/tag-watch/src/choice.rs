@@ -128,6 +128,7 @@ impl TagSelector<'_> {
             let hint = "some registries answer this without permission: try --login";
             return Err(SelectError::NoTag { code, reason: "there is no such repository".into(), hint });
         };
+
         let current_tag = self.choice.current.clone();
         let series = self.running_series(&tags)?;
         let outsider =
@@ -139,6 +140,7 @@ impl TagSelector<'_> {
         } else {
             current_tag.as_deref().and_then(|tag| self.options.rules.rank_current(tag))
         };
+
         // The best candidate is usually accepted, so a heap avoids sorting the others.
         let mut candidates = BinaryHeap::from(candidates);
         for inspected_count in 0.. {
@@ -148,6 +150,7 @@ impl TagSelector<'_> {
             if is_older && self.is_waiting() {
                 break;
             }
+
             if is_older && !self.options.allow_downgrade {
                 let running_tag = current_tag.unwrap_or_default();
                 let best_tag = best_candidate.tag;
@@ -158,11 +161,13 @@ impl TagSelector<'_> {
                     hint: "accept it with --allow-downgrade",
                 });
             }
+
             let inspects = self.options.platform.is_some() || self.options.min_age.is_some();
             if inspects && inspected_count == self.options.max_inspect {
                 let need = if self.options.min_age.is_some() { "usable yet" } else { "for the platform" };
                 return Err(self.too_many_error(&format!("none of the best {inspected_count} is {need}")));
             }
+
             let Some(digest) = self.usable_digest(repository, &best_candidate.tag)? else { continue };
             if let Some(later_tag) = misordered_prerelease(&best_candidate.rank, candidates.as_slice()) {
                 let message = format!(
@@ -171,6 +176,7 @@ impl TagSelector<'_> {
                 );
                 cli::warn_with_hint(message, "numbers only count between dots: rc.10");
             }
+
             if let (Rank::CreatedAt(..), Some(next)) = (&best_candidate.rank, candidates.peek())
                 && next.rank == best_candidate.rank
                 && repository.digest(&next.tag)?.is_some_and(|other| other.as_str() != digest)
@@ -182,6 +188,7 @@ impl TagSelector<'_> {
                     "reproducible builds have fixed times: use --strategy semver or numeric",
                 );
             }
+
             self.choice.changed = current_tag.as_ref() != Some(&best_candidate.tag);
             let is_incomparable = |current_tag: &&String| {
                 running_rank.is_none() && current_tag.contains(|c: char| c.is_ascii_digit())
@@ -199,6 +206,7 @@ impl TagSelector<'_> {
                 );
                 cli::warn_with_hint(message, "select the part to compare with --extract");
             }
+
             // A tag such as 1.4 usually is another name of the newest 1.4.x.
             if let Some((_, tag)) = outsider.as_ref().filter(|(rank, _)| *rank > best_candidate.rank)
                 && repository.digest(tag).ok().flatten().is_some_and(|other| other.as_str() != digest)
@@ -209,10 +217,12 @@ impl TagSelector<'_> {
                     format!("{image}: {tag} is newer than {selected_tag}, but has another count of numbers");
                 cli::warn_with_hint(message, "to follow such tags, use --any-series");
             }
+
             self.choice.selected = Some(best_candidate.tag);
             self.choice.digest = Some(digest);
             return Ok(());
         }
+
         if self.is_waiting() { Ok(()) } else { Err(self.no_match_error()) }
     }
 
@@ -228,6 +238,7 @@ impl TagSelector<'_> {
                 Err(_) => return Ok(None),
             }
         }
+
         // A tag that the rules would never select, or a word such as `unreleased`, holds the place of the first release.
         let rules = self.options.rules;
         let is_word = rules.allow.is_empty() && !tag.contains(|c: char| c.is_ascii_digit());
@@ -239,6 +250,7 @@ impl TagSelector<'_> {
             cli::warn(format!("{}:{tag} is running, but the registry no longer has it", self.choice.image));
             return Ok(Some(Rank::CreatedAt(time, None)));
         }
+
         Err(SelectError::NoTag {
             code: "no_date",
             reason: format!(
@@ -261,6 +273,7 @@ impl TagSelector<'_> {
         if self.options.any_series {
             return Ok(None);
         }
+
         let Some(tag) = self.choice.current.as_deref() else {
             return Ok(None);
         };
@@ -269,6 +282,7 @@ impl TagSelector<'_> {
         if series.is_some() || has_filter || !matches!(rules.strategy, Strategy::Semver | Strategy::Numeric) {
             return Ok(series);
         }
+
         let series =
             if rules.strategy == Strategy::Semver { Series::of_floating_tag(tag, tags) } else { None };
         if series.is_none() && tag.contains(|c: char| c.is_ascii_digit()) {
@@ -289,6 +303,7 @@ impl TagSelector<'_> {
         } else {
             format!("no tag matches: {skip_summary}")
         };
+
         let has_skipped = |code: &str| self.choice.skipped.contains_key(code);
         let hint = if has_skipped("too_new") {
             "wait, or lower --min-age"
@@ -322,6 +337,7 @@ impl TagSelector<'_> {
                 Err(code) => *self.choice.skipped.entry(code.to_owned()).or_default() += 1,
             }
         }
+
         self.choice.candidates = candidates.len() as u64;
         // Beside versions with dots, a single number is a build, or an alias of one of them.
         if candidates.iter().any(|candidate| candidate.precision > 1) {
@@ -347,6 +363,7 @@ impl TagSelector<'_> {
         if candidates.len() > self.options.max_inspect {
             return Err(self.too_many_error(&format!("{} tags match", candidates.len())));
         }
+
         let mut dated_candidates = Vec::new();
         for candidate in candidates {
             match self.creation_time(repository, &candidate.tag)? {
@@ -395,6 +412,7 @@ impl TagSelector<'_> {
         if self.options.has_state && self.options.min_age.is_some() {
             info.first_seen_at.get_or_insert_with(|| cli::rfc3339(self.options.now).to_string());
         }
+
         self.state.inspected.insert(cache_key, info.clone());
         Ok(info)
     }

@@ -71,8 +71,10 @@ pub(crate) fn fetch_image_info(
             None => return Ok(no_info),
         }
     }
+
     let Ok(manifest) = Manifest::parse(&source.read_document(&descriptor)?) else { return Ok(no_info) };
     let Ok(config) = Config::parse(&source.read_document(&manifest.config)?) else { return Ok(no_info) };
+
     // A builder's clock has fractions of a second. `SOURCE_DATE_EPOCH` has none, and also dates the steps.
     let mut step_times = config.history.into_iter().rev().map(|step| step.created);
     let is_reproducible = config.created.as_ref().is_some_and(|time| !time.contains('.'))
@@ -86,6 +88,7 @@ pub(crate) fn fetch_image_info(
     } else {
         None
     };
+
     Ok(ImageInfo {
         supports_platform: is_suitable(&config.platform),
         created: config.created,

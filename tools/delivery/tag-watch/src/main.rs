@@ -290,6 +290,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         now: args.clock.time(),
         has_state: args.state.path().is_some(),
     };
+
     let mut state: WatchState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let mut verdict = Answer::Yes;
     let mut errors = Vec::new();
@@ -313,15 +314,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
             .run()
         };
+
         choice.error = select_result.as_ref().err().map(|error| error.code().to_owned());
         out.emit(&choice)?;
         out.flush()?;
+
         let Err(failure) = select_result else {
             verdict = if args.check && choice.changed { Answer::No } else { verdict };
             continue;
         };
         let is_negative = matches!(failure, SelectError::NoTag { .. });
         let error = failure.into_cli_error(&name);
+
         if is_negative {
             verdict = Answer::No;
             warn(&error);
@@ -332,6 +336,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             errors.push(error);
         }
     }
+
     args.state.commit(out, STATE_VERSION, &state)?;
     if errors.len() == args.images.len() {
         // Prefer a retryable error, since a retry may help for at least one image.
@@ -340,6 +345,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         errors.iter().for_each(warn);
         return Err(error);
     }
+
     errors.iter().for_each(warn);
     Ok(if errors.is_empty() { verdict } else { Answer::No })
 }
@@ -375,6 +381,7 @@ impl Args {
         if self.prereleases {
             parts.push("prereleases".to_owned());
         }
+
         parts.extend(self.allow.iter().map(|rule| format!("allow={rule}")));
         parts.extend(self.ignore.iter().map(|rule| format!("ignore={rule}")));
         parts.extend(self.extract.iter().map(|rule| format!("extract={rule}")));
@@ -394,6 +401,7 @@ impl Args {
                 "--strategy digest watches one tag: options that choose among tags do not apply".into(),
             );
         }
+
         let lacks_current = |image: &&ImageArg| image.running_version(self, &ImageState::default()).is_none();
         match self.images.iter().find(lacks_current) {
             Some(image) if self.check && self.state.path().is_none() => invalid_error(format!(

@@ -70,6 +70,7 @@ impl Rules {
         if !self.allow.is_empty() && !self.allow.iter().any(is_match) {
             return Err("not_allowed");
         }
+
         let comparable_part = self.extract_part(tag).ok_or("not_extracted")?;
         let version = series.map(|series| series.member_version(&comparable_part)).transpose()?.flatten();
         let version = version.or_else(|| Version::parse_semantic(&comparable_part));
@@ -81,6 +82,7 @@ impl Rules {
                 return Err(if is_prerelease { "prerelease" } else { "constraint" });
             }
         }
+
         self.to_rank(&comparable_part, version)
     }
 
@@ -166,6 +168,7 @@ pub(crate) fn parse_glob(text: &str) -> Result<Regex, String> {
             _ => pattern.push_str(&regex::escape(&c.to_string())),
         }
     }
+
     Regex::new(&(pattern + "$")).map_err(|_| invalid_error())
 }
 
@@ -268,6 +271,7 @@ mod tests {
             "1.5.0-debian-13-r0",
             "alpine-1.4.7",
         ];
+
         for (running, expected) in [
             ("1.4.1", "1.5.0"),
             ("v1.4.1", "1.5.0"),

@@ -63,6 +63,7 @@ impl Series {
                 return if is_member { Ok(None) } else { Err("series") };
             }
         };
+
         let (version, variant) = tag::split(tag).ok_or("no_version")?;
         let is_member = variant == *own_variant
             && running.is_none_or(|running| {

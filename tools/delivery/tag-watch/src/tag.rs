@@ -91,6 +91,7 @@ pub(crate) fn split(tag: &str) -> Option<(Version, Variant)> {
     let digits = if attached_label.is_empty() { digits } else { digits.trim_end_matches('.') };
     let mut numbers = [0; 3];
     let mut precision = 0;
+
     let mut extra_numbers = Vec::new();
     for part in digits.split(['.', '_']) {
         let number = part.parse().ok()?;
@@ -101,6 +102,7 @@ pub(crate) fn split(tag: &str) -> Option<(Version, Variant)> {
             extra_numbers.push(number);
         }
     }
+
     let mut variant = Variant { prefix: tag[..start].to_owned(), suffix: String::new() };
     let mut prereleases = Vec::new();
     let mut revision = 0;
@@ -111,6 +113,7 @@ pub(crate) fn split(tag: &str) -> Option<(Version, Variant)> {
         label if is_prerelease(label) => prereleases.push(label),
         _ => variant.suffix.push_str(&core[digits.len()..]),
     }
+
     while let Some(segment) = segments.next() {
         let is_leading_number = variant.suffix.is_empty() && segment.split('.').all(is_digits);
         if is_leading_number || is_prerelease(segment) || is_commit(segment) {
@@ -122,6 +125,7 @@ pub(crate) fn split(tag: &str) -> Option<(Version, Variant)> {
         variant.suffix.extend(["-", label]);
         revision = number;
     }
+
     let semantic = SemanticVersion { numbers, prerelease: prereleases.join("-"), precision };
     Some((Version::new(semantic, extra_numbers, revision)?, variant))
 }
@@ -138,6 +142,7 @@ fn version_start(tag: &str) -> Option<usize> {
         }
         offset += segment.len() + 1;
     }
+
     None
 }
 
@@ -195,6 +200,7 @@ mod tests {
             let actual = (parsed.semantic.to_string(), parsed.number_count(), format!("{prefix}*{suffix}"));
             assert_eq!(actual, (version.to_owned(), count, variant.to_owned()), "{tag}");
         }
+
         for tag in ["latest", "12e4567", "20260131", "main-87", "1..2", "1.", "v", "99999999999999999999.1"] {
             assert!(split(tag).is_none(), "{tag}");
         }

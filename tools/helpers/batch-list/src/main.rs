@@ -61,6 +61,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if !state.exists() {
             return Err(Error::invalid(context, "no such file"));
         }
+
         for batch in batch_spool::pending_batches(state).context(&context)? {
             // A missing batch was delivered after it was listed.
             let mut rows = match batch.read_rows(state) {
@@ -68,6 +69,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 rows => rows.context(&context)?,
             };
             has_pending = true;
+
             let is_intact = batch.is_intact(&mut rows).context(&context)?;
             if !is_intact {
                 let reason = format!("batch {} differs from what was written", batch.number);
@@ -82,6 +84,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
         }
     }
+
     corruption_error.map_or(Ok(Answer::from(!has_pending)), Err)
 }
 

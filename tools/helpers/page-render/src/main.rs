@@ -78,5 +78,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         None => out.write(page.as_bytes())?,
     }
+
     Ok(Answer::from(!parts.is_empty()))
 }

@@ -37,6 +37,7 @@ impl Catalog {
                 }
                 _ => tools.entry(name).or_default(),
             };
+
             match line_fields[..] {
                 ["command", _, reads, writes] => {
                     tool.input_records = split_names(reads);
@@ -56,6 +57,7 @@ impl Catalog {
                 _ => {}
             }
         }
+
         Self(tools)
     }
 

@@ -68,6 +68,7 @@ pub(crate) fn script(catalog: &Catalog, target: &str, text: &str) -> Vec<Finding
     if let Some((line, reason)) = &script.syntax_error {
         checker.add_finding(SYNTAX_RULE, Status::Unknown, *line).current(reason.clone());
     }
+
     checker.findings.sort_by_key(|finding| finding.line);
     checker.findings
 }
@@ -96,6 +97,7 @@ impl ScriptChecker<'_> {
         {
             self.add_finding(PIPEFAIL_RULE, Status::Warn, pipeline.line);
         }
+
         for (i, stage) in pipeline.stages.iter().enumerate() {
             if stage.is_stdin_redirected {
                 content = PipeContent::Unknown;
@@ -106,6 +108,7 @@ impl ScriptChecker<'_> {
                 content = PipeContent::Unknown;
             }
         }
+
         content
     }
 
@@ -122,6 +125,7 @@ impl ScriptChecker<'_> {
         for nested_pipeline in &stage.nested {
             outputs.push(self.check_pipeline(nested_pipeline, PipeContent::Unknown));
         }
+
         let argv = strip_wrappers(&stage.words);
         let Some((name, args)) = argv.split_first() else {
             // The output of a group is known only if all its pipelines write the same.
@@ -132,6 +136,7 @@ impl ScriptChecker<'_> {
                 PipeContent::Unknown
             };
         };
+
         match self.catalog.tool(name) {
             Some(tool) => self.check_known_command(name, tool, args, stage.line, input),
             None if PASS_THROUGH_COMMANDS.contains(&name.as_str())
@@ -165,15 +170,18 @@ impl ScriptChecker<'_> {
         {
             return;
         }
+
         let is_operand = |(index, arg): (usize, &String)| {
             (arg == "-" || !arg.starts_with('-'))
                 && Some(arg.as_str()) != subcommand
                 && !args[..index].last().is_some_and(is_value)
         };
+
         // An operand can stand for this option.
         if args.iter().enumerate().any(is_operand) {
             given.push("--pipeline");
         }
+
         let missing = match tool.missing_subcommand(args) {
             Some(names) => vec![names.join(" or ")],
             None => tool.missing_options(subcommand, &given).into_iter().map(str::to_owned).collect(),
@@ -205,12 +213,14 @@ impl ScriptChecker<'_> {
             if !arg.starts_with('-') || arg.len() == 1 || !tool.has_options() {
                 continue;
             }
+
             let (option, option_value) = arg
                 .split_once('=')
                 .map_or((arg.as_str(), None), |(option, option_value)| (option, Some(option_value)));
             if option.contains(UNKNOWN) {
                 continue;
             }
+
             // `-qv` is `-q -v`, and `-oFILE` is `-o FILE`.
             let short_option = arg.chars().take(2).collect::<String>();
             let (option, is_short) =
@@ -222,6 +232,7 @@ impl ScriptChecker<'_> {
                 finding.current(option).fix(format!("`{command} --help` lists its options"));
                 continue;
             };
+
             given_options.push(option.to_owned());
             prints_text |= STANDALONE_OPTIONS.contains(&option) || tool.prints_text_with(option);
             let has_separate_value = takes_value && option_value.is_none() && (!is_short || arg.len() == 2);
@@ -235,8 +246,10 @@ impl ScriptChecker<'_> {
                 into_pipeline = option_value;
             }
         }
+
         prints_text |= subcommand.is_some_and(|subcommand| tool.prints_text_with(subcommand));
         self.check_usage(tool, args, &given_options, line);
+
         // The command that `retry` runs inherits its input and output.
         if name.ends_with("retry")
             && let Some(retried_argv) = trailing_args
@@ -244,6 +257,7 @@ impl ScriptChecker<'_> {
             let stage = Stage { line, words: retried_argv.to_vec(), ..Stage::default() };
             return self.check_stage(&stage, input, false);
         }
+
         if let PipeContent::Records(writer, writes) = &input
             && !writes.iter().any(|record| *record == "any" || tool.input_records.contains(record))
             && !tool.input_records.iter().any(|record| matches!(*record, "any" | "text"))
@@ -258,6 +272,7 @@ impl ScriptChecker<'_> {
                 .current(writer_description)
                 .want(accepted_records);
         }
+
         let output_records = if prints_text { vec!["text"] } else { tool.output_records.clone() };
         let output = if output_records.is_empty() {
             PipeContent::Unknown
@@ -272,6 +287,7 @@ impl ScriptChecker<'_> {
                 if let Some((_, reason)) = script.syntax_error {
                     self.add_finding(SYNTAX_RULE, Status::Unknown, line).current(format!("--into: {reason}"));
                 }
+
                 let mut content = output;
                 for pipeline in script.pipelines.iter().skip(1) {
                     content = self.check_pipeline(pipeline, content);
@@ -367,6 +383,7 @@ mod tests {
         {
             assert_eq!(findings_for(command), NO_FINDINGS, "{command}");
         }
+
         assert_eq!(findings_for("cluster-up --dry-run p.yaml"), ["1:option"]);
         assert_eq!(findings_for("kafka-topics plan --brokers k:9092"), ["1:usage"]);
         assert_eq!(findings_for("kafka-topics plan pipeline.yaml"), NO_FINDINGS);

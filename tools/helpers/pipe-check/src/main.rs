@@ -80,5 +80,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         findings.append(&mut file_findings);
     }
+
     out.emit_findings(&findings)
 }

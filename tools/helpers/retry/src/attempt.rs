@@ -43,6 +43,7 @@ impl Attempt<'_> {
         } else {
             Some(tempfile::tempfile().unavailable("making a temporary file")?)
         };
+
         let mut command = Command::new(&self.command[0]);
         command.args(&self.command[1..]).stdin(match self.stdin_file {
             Some(file) => Stdio::from(file.try_clone().unavailable("rereading standard input")?),
@@ -51,6 +52,7 @@ impl Attempt<'_> {
         if let Some(file) = &stdout_file {
             command.stdout(file.try_clone().unavailable("keeping output")?);
         }
+
         // A separate process group lets timeouts and signals reach the command's children too.
         let outcome = match process::spawn_group(&mut command, stop) {
             Ok(child) => self.wait(child, stop)?,
@@ -78,10 +80,12 @@ impl Attempt<'_> {
         let mut timed_out = false;
         let mut signal_forwarded = false;
         let mut is_killed = false;
+
         loop {
             if let Some(status) = child.try_wait().unavailable("waiting for the command")? {
                 return Ok(if timed_out { Outcome::TimedOut } else { Outcome::Exited(status) });
             }
+
             let now = Instant::now();
             if let (false, Some(signal)) = (signal_forwarded, stop.signal()) {
                 signal_forwarded = true;
@@ -101,6 +105,7 @@ impl Attempt<'_> {
                 deadline = now + TERM_GRACE_PERIOD;
                 signal_group(process_group, Signal::SIGTERM);
             }
+
             if signal_forwarded {
                 std::thread::sleep(POLL_INTERVAL);
             } else {

@@ -80,10 +80,12 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let program = &args.command[0];
     let mut stdin_file = if args.stdin { Some(spool(&io::stdin(), deadline)?) } else { None };
     let mut retry = Retry::new(*args.delay, *args.max_delay).max_attempts(args.attempts).deadline(deadline);
+
     loop {
         if let Some(file) = &mut stdin_file {
             file.seek(SeekFrom::Start(0)).unavailable("rereading standard input")?;
         }
+
         let attempt_deadline = args
             .attempt_timeout
             .map_or(deadline, |attempt_deadline| deadline.min(Instant::now() + *attempt_deadline));
@@ -94,6 +96,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             deadline: attempt_deadline,
         }
         .run(&stop)?;
+
         let status = outcome.status();
         let should_retry = args.on.contains(&status) && !stop.is_requested();
         let next_delay = retry.next_delay(None);
@@ -103,6 +106,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
                 continue;
             }
         }
+
         if let Some(mut output) = output {
             copy_output(&mut output, out)?;
         }
@@ -113,6 +117,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             let suffix = if is_out_of_time { ", time limit reached" } else { "" };
             cli::warn(format!("running {program}: {outcome} after {attempt_number} {noun}{suffix}"));
         }
+
         return Ok(Answer::ChildStatus(status));
     }
 }

@@ -58,6 +58,7 @@ mod tests {
                 r#"{{"schemaVersion":2,"config":{{"mediaType":"x","digest":"{digest}","size":0}},"layers":[]{annotations}}}"#
             )
         };
+
         let buildah_annotations = format!(
             r#","annotations":{{"a":"b","{BASE_NAME_ANNOTATION}":"r.lan/base:1","{BASE_DIGEST_ANNOTATION}":"{}"}}"#,
             Digest::sha256(b"half")
@@ -68,6 +69,7 @@ mod tests {
             let revision = base.annotate(&old_descriptor, text.as_bytes()).unwrap();
             parse(str::from_utf8(&revision.bytes).unwrap()).annotations
         };
+
         let base =
             BaseImage::from_manifest(&parse(&manifest(&buildah_annotations)), Some("debian:12".into()))
                 .unwrap();
@@ -76,10 +78,12 @@ mod tests {
             (new_annotations.len(), new_annotations[BASE_NAME_ANNOTATION].as_str()),
             (2, "r.lan/base:1")
         );
+
         let digest = Digest::sha256(b"base");
         let base =
             BaseImage::from_manifest(&parse(&manifest("")), Some(format!("debian:12@{digest}"))).unwrap();
         let new_annotations = annotations(&base, &manifest(""));
+
         assert_eq!(
             (
                 new_annotations[BASE_NAME_ANNOTATION].as_str(),

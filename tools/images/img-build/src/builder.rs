@@ -67,6 +67,7 @@ impl<'a> Builder<'a> {
                 // After `buildah build`, so that the user's further options override them.
                 argv.splice(2..2, self.pull_settings.options.iter().cloned());
                 self.run(argv)?;
+
                 let layout = format!("oci:{}:built", export_path.display());
                 self.run(command_line![
                     "buildah",
@@ -105,6 +106,7 @@ impl<'a> Builder<'a> {
                 .try_clone_to_owned()
                 .map(|stderr_sink| OutputSink::File(File::from(stderr_sink)))
         };
+
         let mut command = Command::new(&program);
         self.pull_settings.set_environment(command.args(argv));
         let process_spec = ProcessSpec {
@@ -115,6 +117,7 @@ impl<'a> Builder<'a> {
             stdout: stderr_sink().context("opening the log")?,
             stderr: stderr_sink().context("opening the log")?,
         };
+
         let mut children = ProcessSet::default();
         let start_result = children.start((), process_spec, self.stop);
         let is_missing =
@@ -122,6 +125,7 @@ impl<'a> Builder<'a> {
         start_result.unavailable("building").map_err(|error| {
             if is_missing { error.hint(format!("install {name}, or choose another --driver")) } else { error }
         })?;
+
         let Some(((), outcome)) = children.wait(self.stop, Some(self.deadline)).into_iter().next() else {
             children.terminate_all(GRACE_PERIOD);
             let reason =
@@ -148,6 +152,7 @@ impl<'a> Builder<'a> {
         if base.digest.is_none() {
             base.digest = self.pulled_digest(&base.name)?;
         }
+
         Ok(Some(base))
     }
 
@@ -162,6 +167,7 @@ impl<'a> Builder<'a> {
             }
             Driver::Buildkit => return Ok(None),
         };
+
         let context = format!("asking {program} for the digest of {name}");
         // The query waits for the lock of the image store, which other builds can hold for minutes.
         let timeout = self.deadline.saturating_duration_since(Instant::now()).max(GRACE_PERIOD);
@@ -170,6 +176,7 @@ impl<'a> Builder<'a> {
             &RunOptions::with_timeout(timeout),
         )
         .context(&context)?;
+
         match output.exit {
             ProcessExit::Code(0) => {}
             // Docker's BuildKit keeps base images in its cache, where `docker image` does not see them.
@@ -187,6 +194,7 @@ impl<'a> Builder<'a> {
                 return Err(Error::unavailable(context, format!("ended by signal {signal}")));
             }
         }
+
         let stdout = String::from_utf8_lossy(&output.stdout);
         Ok(stdout.lines().find_map(|line| line.trim().rsplit('@').next()?.parse().ok()))
     }
@@ -202,6 +210,7 @@ impl<'a> Builder<'a> {
             let probe = process::run(Command::new("unshare").args(namespaces).arg("true"), &options);
             probe.is_ok_and(|output| output.exit == ProcessExit::Code(1))
         };
+
         let uid = Uid::current();
         let forbidden = |reason| {
             Error::invalid("building", format!("buildah cannot run here: {reason}")).hint(RUNNER_HINT)
@@ -222,6 +231,7 @@ impl<'a> Builder<'a> {
                 );
             }
         }
+
         Error::unavailable("building", format!("the service of {name} does not answer"))
     }
 }

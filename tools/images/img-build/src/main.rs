@@ -158,6 +158,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let hint = format!("use --secret id={name},src=FILE instead");
         cli::warn_with_hint(format!("--build-arg {name}: its value stays readable in the image"), hint);
     }
+
     if args.driver == Some(Driver::Buildkit) && !args.tag.is_empty() {
         let reason = "BuildKit keeps no images";
         return Err(Error::invalid("reading --tag", reason).hint("with BuildKit, --output names the image"));
@@ -167,6 +168,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let hint = "--source-date-epoch \"$(git log -1 --format=%ct)\"";
         return Err(Error::invalid("reading --verify-reproducible", reason).hint(hint));
     }
+
     let deadline = started_at + (*args.registries.timeout).min(MAX_TIMEOUT);
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(Some(deadline)));
     let stop = stop.unavailable("waiting for signals")?;
@@ -175,6 +177,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let reason = "the previous image is inside the build folder: `COPY .` copies it into the new one";
         cli::warn_with_hint(format!("{output}: {reason}"), format!("add {output} to .dockerignore"));
     }
+
     let work_dir = output::create_work_dir(args)?;
     let with_builder = || {
         builtin::warn_of_overwrites(&recipe);
@@ -187,6 +190,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }?;
     let differences = second.map(|second| output::differences(&first.source, &second.source)).transpose()?;
     differences.iter().flatten().for_each(cli::warn);
+
     let reproducible = differences.map(|differences| differences.is_empty());
     let image = output::write_image(&first, args)?;
     let duration_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -212,6 +216,7 @@ fn build_or_delegate(
         }
         builtin::build(recipe, work_dir)
     };
+
     match build().and_then(|first| Ok((first, args.verify_reproducible.then(build).transpose()?))) {
         Ok(builds) => Ok(builds),
         Err(Failure::Unsupported(reason)) if may_delegate => {
@@ -239,6 +244,7 @@ fn source_date_epoch(from_option: Option<u64>) -> cli::Result<Option<u64>> {
         (None, Some(text)) => text.trim().parse().invalid("reading $SOURCE_DATE_EPOCH")?,
         (None, None) => return Ok(None),
     };
+
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     if epoch > now.as_secs() {
         return Err(Error::invalid("reading --source-date-epoch", format!("{epoch} is in the future")));

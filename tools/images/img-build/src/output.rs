@@ -80,6 +80,7 @@ pub(crate) fn single_image(source: ImageSource) -> cli::Result<ImageSource> {
     if !source.root.is_index() {
         return Ok(source);
     }
+
     let index =
         source.read_document(&source.root).and_then(|bytes| Index::parse(&bytes)).context(READ_CONTEXT)?;
     let is_image = |descriptor: &Descriptor| {
@@ -98,6 +99,7 @@ pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Res
     if first.root.digest == second.root.digest {
         return Ok(Vec::new());
     }
+
     let open_image = |source| Image::open(source, None).context("comparing the two builds");
     let first = open_image(first)?;
     let second = open_image(second)?;
@@ -111,6 +113,7 @@ pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Res
             format!("not reproducible: layer {} differs: {step}", layer.index)
         })
         .collect();
+
     if first.layers.len() != second.layers.len() {
         messages.push("not reproducible: one build has more layers than the other".to_owned());
     }
@@ -129,6 +132,7 @@ pub(crate) fn write_image(build: &Build, args: &Args) -> cli::Result<delivery_re
     if let Some(base) = base {
         manifest = base.annotate(root, &manifest).context(READ_CONTEXT)?.bytes;
     }
+
     let source = with_manifest(Arc::clone(store), &root.media_type, manifest);
     let output = &args.output;
     let context = format!("writing {output}");
@@ -192,6 +196,7 @@ mod tests {
             layout.publish(&root, None).unwrap();
             ImageLocation::Path(dir.path().into()).open_source().unwrap()
         };
+
         let image = descriptor("image", "linux/amd64");
         let selected_image =
             single_image(source(vec![image.clone(), descriptor("provenance", "unknown/unknown")])).unwrap();

@@ -133,6 +133,7 @@ impl<'a> Recipe<'a> {
                 Error::invalid(format!("reading {}", args.context.display()), reason).hint("--file FILE")
             })?,
         };
+
         // Use an absolute path, because builders resolve relative ones differently.
         let file = file.canonicalize().context(format!("reading {}", file.display()))?;
         Ok(Self { args, build_file: file, epoch })
@@ -217,6 +218,7 @@ impl<'a> Recipe<'a> {
         if self.args.is_cache_disabled() {
             argv.push("--no-cache".into());
         }
+
         argv.extend(more.iter().map(OsString::from));
         argv.push(context.into());
         argv
@@ -231,6 +233,7 @@ impl<'a> Recipe<'a> {
             command_line!["buildctl", "build", "--progress", "plain", "--frontend", "dockerfile.v0"];
         argv.extend(local_option("context", context));
         argv.extend(local_option("dockerfile", self.build_file.parent().unwrap_or(Path::new("/"))));
+
         let name = self.build_file.file_name().unwrap_or_default().to_string_lossy();
         argv.extend(option(format!("filename={name}")));
         argv.extend(label.iter().flat_map(|pair| option(format!("label:{pair}"))));
@@ -239,10 +242,12 @@ impl<'a> Recipe<'a> {
             self.epoch.iter().flat_map(|epoch| option(format!("build-arg:SOURCE_DATE_EPOCH={epoch}"))),
         );
         argv.extend(target.iter().flat_map(|stage| option(format!("target={stage}"))));
+
         argv.extend(secret.iter().flat_map(|secret| command_line!["--secret", secret.to_string()]));
         if self.args.is_cache_disabled() {
             argv.push("--no-cache".into());
         }
+
         // Rewrite file timestamps too, not only those in the manifest and config.
         let rewrite_option = if self.epoch.is_some() { ",rewrite-timestamp=true" } else { "" };
         argv.extend(command_line![
@@ -282,6 +287,7 @@ mod tests {
             "docker build --iidfile /t/id --build-arg SOURCE_DATE_EPOCH=7 --file /src/Dockerfile \
              --label a=b=c --target run --no-cache ctx"
         );
+
         assert_eq!(
             buildkit,
             "buildctl build --progress plain --frontend dockerfile.v0 --local context=ctx --local dockerfile=/src \
@@ -300,6 +306,7 @@ mod tests {
             Recipe { args: &args, build_file: context.join("Dockerfile"), epoch: None }.output_in_context()
         };
         assert_eq!(detect(), None);
+
         std::fs::create_dir_all(context.join("build/app")).unwrap();
         assert_eq!(detect().as_deref(), Some("build/app"));
         std::fs::write(context.join(".dockerignore"), "# build\n*.log\n!build\n").unwrap();
@@ -329,6 +336,7 @@ mod tests {
             let message = invalid.parse::<Secret>().unwrap_err();
             assert!(!message.contains("hunter2"), "{message}");
         }
+
         assert!("NPM_TOKEN=a".parse::<KeyValue>().unwrap().looks_secret());
         assert!(!"VERSION=1".parse::<KeyValue>().unwrap().looks_secret());
     }

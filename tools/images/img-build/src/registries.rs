@@ -52,15 +52,19 @@ impl PullSettings {
             )
             .hint(format!("set them in its {file} and its environment, or use --driver buildah")));
         }
+
         if all_args.registries.hosts_dir.is_some() {
             cli::warn_with_hint("buildah pulls without --hosts-dir", "use --registry-mirror and --ca-file");
         }
+
         // Builders resolve relative paths differently.
         let work_dir = work_dir.canonicalize().context("opening the work folder")?;
         settings.add_proxy(&args.proxy.proxy()?);
         settings.add_tls(args, &work_dir.join("certs"))?;
+
         let existing = config_path().map(|path| cli::Input::File(path).read_text(MAX_CONFIG_BYTES));
         let existing = existing.transpose()?.unwrap_or_default();
+
         // Without a registry to search, buildah refuses a name such as `eclipse-temurin:21-jre`.
         let has_search = has_setting(&existing, &["unqualified-search-registries", "[registries."]);
         let search = if has_search { "" } else { "unqualified-search-registries = [\"docker.io\"]" };
@@ -76,6 +80,7 @@ impl PullSettings {
         let Some(file) = options.has_own_logins().then(|| recipe.dockerfile().ok()).flatten() else {
             return Ok(());
         };
+
         let access = options.access()?;
         let bases = (0..file.stages.len()).filter_map(|index| file.base_image(index).map(str::to_owned));
         let instructions = file.stages.iter().flat_map(|stage| &stage.instructions);
@@ -83,6 +88,7 @@ impl PullSettings {
             instructions.filter_map(|instruction| instruction.flag("from", &file.globals).ok().flatten());
         let mirrors = access.mirrors.iter().filter_map(|mirror| Some(mirror.location()? + "/any"));
         let mut auths = serde_json::Map::new();
+
         for image in bases.chain(sources).chain(mirrors).filter_map(|name| name.parse::<Reference>().ok()) {
             let login = access.logins.lookup(&image.registry, &image.repository, QUERY_TIMEOUT);
             let entry = match login.context(format!("finding the login for {}", image.registry))? {
@@ -96,6 +102,7 @@ impl PullSettings {
             };
             auths.insert(image.registry, entry);
         }
+
         let path = std::path::absolute(work_dir.join("auth.json")).context("opening the work folder")?;
         write_private(&path, json!({"auths": auths}).to_string().as_bytes())
             .context("writing the logins for buildah")?;
@@ -140,10 +147,12 @@ impl PullSettings {
                     .hint("give the certificate or its CA with --ca-file"));
             }
         }
+
         if let Some(identity) = args.tls.identity()? {
             let pem = identity.into_pem();
             files.extend([("client.cert", pem.clone()), ("client.key", pem)]);
         }
+
         if !files.is_empty() {
             let context = "writing the certificates for buildah";
             DirBuilder::new().mode(0o700).create(directory).context(context)?;
@@ -206,6 +215,7 @@ fn registry_tables(args: &RouteArgs) -> Result<String> {
         }
         prefixes.push(host);
     }
+
     prefixes.sort_unstable();
     prefixes.dedup();
     let mut config = String::new();
@@ -220,6 +230,7 @@ fn registry_tables(args: &RouteArgs) -> Result<String> {
             config += &format!("[[registry.mirror]]\nlocation = \"{location}\"\ninsecure = {is_insecure}\n");
         }
     }
+
     Ok(config)
 }
 

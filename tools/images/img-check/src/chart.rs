@@ -33,6 +33,7 @@ pub(crate) fn render(directory: &Path) -> cli::Result<Container> {
     if !directory.join("Chart.yaml").is_file() {
         return Err(Error::invalid(context, "it has no Chart.yaml"));
     }
+
     let mut helm = Command::new("helm");
     helm.args(["template", "release"]).arg(std::path::absolute(directory).context(&context)?);
     let options =
@@ -43,6 +44,7 @@ pub(crate) fn render(directory: &Path) -> cli::Result<Container> {
         }
         output => output.context(&context)?,
     };
+
     if !output.exit.success() {
         let messages = String::from_utf8_lossy(&output.stderr);
         return Err(Error::invalid(
@@ -50,6 +52,7 @@ pub(crate) fn render(directory: &Path) -> cli::Result<Container> {
             messages.lines().find(|line| line.starts_with("Error")).unwrap_or("helm has failed"),
         ));
     }
+
     let container = find_container(&String::from_utf8_lossy(&output.stdout)).context(&context)?;
     container.ok_or_else(|| Error::invalid(context, "the chart has no workload"))
 }
@@ -82,6 +85,7 @@ fn read_container(pod: &Node, container: &Node) -> Container {
     let probed_ports = probes.flat_map(Node::entries).filter_map(|(_, action)| action.get("port"));
     let variable =
         |entry: &Node| Some((entry.get("name")?.text()?.to_owned(), entry.get("value")?.text()?.to_owned()));
+
     Container {
         command: texts("command"),
         args: texts("args"),

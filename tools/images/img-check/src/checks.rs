@@ -64,6 +64,7 @@ pub(crate) fn port(
     if let Some(name) = application.and_then(|application| application.settings.unreadable_files().first()) {
         return PORT.finding(target, Status::Fail).with_current(format!("{name} is no valid YAML"));
     }
+
     let is_in_options =
         launch.argv.iter().chain(launch.variables.values()).any(|text| text.contains(".port="));
     let configured = application.and_then(|application| application.settings.port());
@@ -82,6 +83,7 @@ pub(crate) fn port(
             .with_current(format!("the image names no port to compare with the chart's {expected}"))
             .with_expected(expected);
     };
+
     let status = match ports.iter().find(|port| container.ports.contains(port)) {
         Some(port) => return PORT.finding(target, Status::Pass).with_current(format!("{source} is {port}")),
         None if is_certain => Status::Fail,

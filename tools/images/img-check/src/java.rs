@@ -83,6 +83,7 @@ fn parse_arguments<'a>(arguments: &[&'a str]) -> Option<Start<'a>> {
             }
         }
     }
+
     None
 }
 
@@ -114,6 +115,7 @@ impl<'a> ClassPath<'a> {
         if !added.insert(real_path) {
             return Ok(Vec::new());
         }
+
         let damaged = |error: app_files::java::Error| format!("{path}: {error}");
         let archive = Archive::parse(content).map_err(damaged)?;
         for name in archive
@@ -125,6 +127,7 @@ impl<'a> ClassPath<'a> {
                 self.nested_names.entry(entry.to_owned()).or_insert((self.archives.len(), name.to_owned()));
             }
         }
+
         let references = archive.attribute("Class-Path").map_err(damaged)?.unwrap_or_default();
         self.archives.push(archive);
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
@@ -180,6 +183,7 @@ impl<'a> ClassPath<'a> {
             }
             pending.extend(class.supertypes);
         }
+
         needed
     }
 }
@@ -198,6 +202,7 @@ pub(crate) fn check(
         .program_paths(index.map_or("java", |index| words[index]))
         .iter()
         .find_map(|path| files.real_path(path));
+
     let Some(start) = start else {
         if java.is_some() {
             let rule = MAIN_CLASS.fix("start the application with java -jar FILE or java -cp PATH CLASS");
@@ -208,6 +213,7 @@ pub(crate) fn check(
         }
         return None;
     };
+
     let mut class_path =
         ClassPath { files, directories: Vec::new(), archives: Vec::new(), nested_names: BTreeMap::new() };
     let main_class = if java.is_some() {
@@ -222,12 +228,14 @@ pub(crate) fn check(
             return None;
         }
     };
+
     findings.push(MAIN_CLASS.finding(target, Status::Pass).with_current(name.replace('/', ".")));
     if let Some(class) = class_path.class(&name) {
         let version = java.and_then(|java| runtime_version(&java, files));
         findings.push(check_version(target, class_path.needed_java(&name, &class), version, &words));
         findings.push(check_dependencies(target, &name, &class_path));
     }
+
     let read = |name: &str| Some(String::from_utf8_lossy(&class_path.read(name)?).into_owned());
     Some(Application {
         settings: Settings::read(read, &launch.variables),
@@ -246,6 +254,7 @@ fn find_main_class(start: &Start, launch: &Launch, class_path: &mut ClassPath) -
             if !file.permits(launch.user_id(), READ) {
                 return Err(format!("the user {} may not read {name}", launch.user));
             }
+
             class_path.add_archive(&path, &mut added)?;
             let archive = class_path
                 .archives
@@ -253,6 +262,7 @@ fn find_main_class(start: &Start, launch: &Launch, class_path: &mut ClassPath) -
                 .ok_or_else(|| format!("{name} is not named as a jar or a war"))?;
             let attribute = |key| archive.attribute(key).map_err(|error| format!("{name}: {error}"));
             let launcher = attribute("Main-Class")?.ok_or_else(|| format!("{name} has no Main-Class"))?;
+
             // Spring Boot's launcher starts the application.
             [launcher].into_iter().chain(attribute("Start-Class")?).collect()
         }
@@ -270,6 +280,7 @@ fn find_main_class(start: &Start, launch: &Launch, class_path: &mut ClassPath) -
             vec![name.to_owned()]
         }
     };
+
     let mut main_class = String::new();
     for name in names {
         main_class = name.replace('.', "/");
@@ -280,6 +291,7 @@ fn find_main_class(start: &Start, launch: &Launch, class_path: &mut ClassPath) -
             None => return Err(format!("the main class {name} is not on the class path")),
         }
     }
+
     Ok(main_class)
 }
 
@@ -311,6 +323,7 @@ fn check_version(
         let rule = JAVA_VERSION.fix("write the percentage with a fraction, such as 60.0");
         return rule.finding(target, Status::Fail).with_current(format!("Java 8 rejects {option}"));
     }
+
     let finding = match runtime_version {
         Some(version) => JAVA_VERSION
             .pass_if(target, version >= needed)
@@ -332,6 +345,7 @@ fn check_dependencies(target: &str, main_class: &str, class_path: &ClassPath) ->
         vendor(name) == own_vendor
             || own_vendor.as_ref().is_some_and(|own| name.starts_with(&format!("{own}/")))
     };
+
     let mut pending = vec![main_class.to_owned()];
     let mut visited = BTreeSet::new();
     let mut missing = Vec::new();
@@ -344,6 +358,7 @@ fn check_dependencies(target: &str, main_class: &str, class_path: &ClassPath) ->
             {
                 continue;
             }
+
             if !class_path.contains(&format!("{name}.class")) {
                 is_needed_at_start |= user == main_class;
                 missing.push(name.replace('/', "."));
@@ -354,6 +369,7 @@ fn check_dependencies(target: &str, main_class: &str, class_path: &ClassPath) ->
             }
         }
     }
+
     let Some(first) = missing.first() else { return DEPENDENCIES.finding(target, Status::Pass) };
     let status = if is_needed_at_start || !has_library { Status::Fail } else { Status::Warn };
     DEPENDENCIES

@@ -48,10 +48,12 @@ impl Launch {
         } else {
             [image.entrypoint.unwrap_or_default(), image.cmd.unwrap_or_default()]
         };
+
         let own_variables = image.env.iter().flatten().filter_map(|entry| entry.split_once('='));
         let mut variables: Variables =
             own_variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         variables.extend(container.variables.clone());
+
         let ports = image.exposed_ports.unwrap_or_default();
         Ok(Self {
             argv: argv.concat(),

@@ -87,6 +87,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     } else {
         args.image.open_source().context(&context)?
     };
+
     let image = oci::Image::open(&source, args.platform.as_ref()).context(&context)?;
     let manifest =
         image.manifest.as_ref().ok_or_else(|| cli::Error::invalid(&context, "it has no manifest"))?;
@@ -105,5 +106,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let message = format!("{}: {}", finding.check, finding.current.as_deref().unwrap_or(&finding.why));
         cli::warn_with_hint(message, finding.fix.as_deref().unwrap_or_default());
     }
+
     out.emit_findings(findings)
 }

@@ -49,6 +49,7 @@ impl EditedImage {
         for image in &self.images {
             out.emit(image)?;
         }
+
         Ok(())
     }
 }
@@ -70,6 +71,7 @@ pub(crate) fn edit(
     if has_image {
         return Ok(edited_image);
     }
+
     Err(Error::Unreadable(match &image_args.platform {
         Some(platform) if !edited_image.skipped_platforms.is_empty() => {
             format!("no image for {platform}, only for {}", edited_image.skipped_platforms.join(", "))
@@ -93,6 +95,7 @@ fn edit_manifest_or_index(
     if depth == MAX_INDEX_DEPTH {
         return Err(Error::Unreadable(format!("{}: indexes nested too deeply", root.digest)));
     }
+
     let index_bytes = source.read_document(root)?;
     let mut index = parse_json(&index_bytes)?;
     let mut has_image = false;
@@ -103,6 +106,7 @@ fn edit_manifest_or_index(
         // BuildKit lists attestations in the index with the platform `unknown`.
         let is_attestation = child.platform.as_ref().is_some_and(|platform| platform.os == "unknown");
         has_attestations |= is_attestation;
+
         // `docker save` writes the index of all platforms, but only the blobs of the one that was pulled.
         if !is_attestation
             && (child.is_index() || child.is_manifest())
@@ -120,6 +124,7 @@ fn edit_manifest_or_index(
             }
         }
     }
+
     if is_changed {
         edited_image.has_attestations |= has_attestations;
         let revision = Revision::new(root, &index)?;
@@ -143,6 +148,7 @@ fn edit_image(
         edited_image.skipped_platforms.push(platform.to_string());
         return Ok(false);
     }
+
     let manifest_bytes = source.read_document(root)?;
     let old_config = Manifest::parse(&manifest_bytes)?.config;
     let mut manifest = parse_json(&manifest_bytes)?;
@@ -161,6 +167,7 @@ fn edit_image(
             "Docker's manifests have no annotations; convert the image with `skopeo copy --format oci`";
         return Err(Error::Unsupported(format!("{}: {reason}", root.digest)));
     }
+
     update_map(&mut manifest, &["annotations"], changes.annotations, changes.keys_to_remove)?;
     let new_labels = extract_labels(&manifest, &config);
 
@@ -179,6 +186,7 @@ fn edit_image(
             record.size_bytes = (record.size_bytes - old_config.size - root.size)
                 .saturating_add(config.size + manifest.new_descriptor.size);
         }
+
         edited_image.images.extend(record);
         // A Docker archive identifies an image by the digest of its config.
         let reported_revision =
@@ -191,6 +199,7 @@ fn edit_image(
         revisions.push(manifest);
         edited_image.revisions.extend(revisions);
     }
+
     edited_image.labels.push((target, new_labels));
     Ok(true)
 }
@@ -212,12 +221,14 @@ fn update_map(document: &mut Value, path: &[&str], set: &[KeyValue], remove: &[S
         }
         node = &mut parent_object[*name];
     }
+
     let not_a_map = || Error::Unreadable(format!("`{}` is not a map", path.join(".")));
     let target_map = node.as_object_mut().ok_or_else(not_a_map)?;
     let was_sorted = target_map.keys().is_sorted();
     for key in remove {
         drop(target_map.shift_remove(key));
     }
+
     target_map.extend(set.iter().map(|KeyValue(key, value)| (key.clone(), Value::from(value.as_str()))));
     if was_sorted {
         target_map.sort_keys();
@@ -249,6 +260,7 @@ fn change_record(image_args: &ImageArgs, revision: &Revision, labels: Option<(&L
             .context_radius(0)
             .to_string()
     };
+
     Change {
         target: image_args.place.to_string(),
         path: None,
@@ -303,6 +315,7 @@ mod tests {
             let index = json!({"schemaVersion": 2, "manifests": [child, child]});
             roots.push(memory.put(media_type::INDEX, &index));
         }
+
         let store: Arc<dyn BlobStore> = Arc::new(memory);
         let edit_root = |root: &Descriptor| {
             let store = Arc::clone(&store);
@@ -316,8 +329,10 @@ mod tests {
                 &LabelChanges { labels: &labels, annotations: &[], keys_to_remove: &[] },
             )
         };
+
         let edited_image = edit_root(&roots[MAX_INDEX_DEPTH]).unwrap();
         assert_eq!((edited_image.labels.len(), edited_image.images.len()), (1, 1));
+
         // Both entries of each new index refer to the new child.
         for pair in edited_image.revisions.windows(2) {
             let index_json = String::from_utf8_lossy(&pair[1].bytes).into_owned();

@@ -200,6 +200,7 @@ impl EditArgs {
         if !problems.is_empty() {
             return Err(Error::invalid_all("reading arguments", problems));
         }
+
         let pairs = self.set.iter().chain(&self.annotation);
         for KeyValue(key, _) in pairs.filter(|KeyValue(_, value)| value.is_empty() && !self.allow_empty) {
             let message = format!("the value of {key} is empty: is a variable unset?");
@@ -209,6 +210,7 @@ impl EditArgs {
             let reason = "nothing to change: use --set, --annotation or --remove";
             return Err(Error::invalid("reading arguments", reason));
         }
+
         let source = self.image.source()?;
         if source.is_synthesized && !self.annotation.is_empty() {
             let hint = "convert it with `skopeo copy docker-archive:FILE oci-archive:FILE`, or --set a label";
@@ -216,6 +218,7 @@ impl EditArgs {
                 Error::invalid("reading arguments", "Docker's archives have no annotations").hint(hint)
             );
         }
+
         let changes =
             LabelChanges { labels: &self.set, annotations: &self.annotation, keys_to_remove: &self.remove };
         edit::edit(&source, &self.image, &changes).context("reading the image")
@@ -228,6 +231,7 @@ impl EditArgs {
         let findings = edited.labels.iter().flat_map(findings_for);
         let required_findings: Vec<_> =
             findings.filter(|finding| finding.check == validate::REQUIRED_CHECK).collect();
+
         required_findings
             .iter()
             .filter(|finding| finding.is_failing())

@@ -101,11 +101,13 @@ fn check_key(target: &str, labels: &Labels, key: &str, is_required: bool) -> Fin
         fix: None,
         reference: name.map(|_| "OCI image specification, annotations.md".to_owned()),
     };
+
     let label_value = labels.value(key).filter(|label_value| !label_value.is_empty());
     if label_value.is_none() && !is_required {
         // buildah writes an empty base name and digest for an image without a base.
         return with_result(finding, "label-value", Status::Warn, &format!("{key} is set, but empty"));
     }
+
     let Some(label_value) = label_value else {
         let legacy_label = LABEL_SCHEMA_KEYS.iter().find(|(oci_key, _)| name == Some(oci_key));
         let legacy_label =
@@ -116,6 +118,7 @@ fn check_key(target: &str, labels: &Labels, key: &str, is_required: bool) -> Fin
             .want(format!("{key}: {expected_format}"));
         return with_result(finding, REQUIRED_CHECK, Status::Fail, &format!("{key} is missing"));
     };
+
     finding.current(format!("{key}={label_value}"));
     let annotation = labels.annotations.get(key).filter(|annotation| *annotation != label_value);
     if let Some(problem) = value_problem(key, label_value) {
@@ -130,6 +133,7 @@ fn check_key(target: &str, labels: &Labels, key: &str, is_required: bool) -> Fin
         let reason = "the specification has no such key, and reserves the prefix";
         return with_result(finding, "label-key", Status::Warn, reason);
     }
+
     if let Some(annotation) = annotation {
         let reason = format!("the annotation differs: {annotation}");
         return with_result(finding, "label-agrees", Status::Warn, &reason);
@@ -186,6 +190,7 @@ fn is_rfc3339(value: &str) -> bool {
         },
         None => time_suffix,
     };
+
     let is_zone_valid = match time_suffix.as_bytes() {
         b"Z" => true,
         [b'+' | b'-', hour @ .., b':', m1, m2] if hour.len() == 2 => {
@@ -211,6 +216,7 @@ fn is_license(value: &str) -> bool {
         token.starts_with(|first: char| first.is_ascii_alphanumeric())
             && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.:".contains(&byte))
     };
+
     for token in spaced_expression.split_whitespace() {
         let is_operator = ["AND", "OR", "WITH"].contains(&token);
         match token {
@@ -221,6 +227,7 @@ fn is_license(value: &str) -> bool {
             _ => return false,
         }
     }
+
     is_complete && depth == 0
 }
 
@@ -243,6 +250,7 @@ mod tests {
         for valid in ["2026-11-30T12:00:00Z", "2026-11-30T12:00:00.123+01:00", "1970-01-01T00:00:00Z"] {
             assert!(is_rfc3339(valid), "{valid}");
         }
+
         for invalid in [
             "",
             "2026-11-30",

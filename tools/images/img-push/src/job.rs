@@ -49,15 +49,18 @@ impl CopyJob<'_> {
             error: copy_result.as_ref().err().map(|error| error.code().to_owned()),
             attachments: if copy_result.is_ok() { self.attachments_to_copy().len() as u64 } else { 0 },
         })?;
+
         if let Some(signature) = &signature {
             out.emit(signature)?;
         }
+
         out.flush()?;
         if copy_result.is_ok() && self.attachments_to_copy().len() < self.attachments.len() {
             let warning =
                 format!("{}: the image's signatures and attestations were left out", self.destination);
             cli::warn_with_hint(warning, "use --attachments always, or --attachments never");
         }
+
         Ok(match copy_result {
             Ok(_) => Ok(true),
             Err(error @ registry::Error::DigestMismatch { .. }) => {
@@ -79,6 +82,7 @@ impl CopyJob<'_> {
         else {
             return Ok(None);
         };
+
         let image = &self.source.root;
         let signatures = Signatures::new(repository.clone(), &reference, &image.digest);
         let SignatureStatus::Signed(manifest) = signatures.add_to(image, key)? else {
@@ -100,6 +104,7 @@ impl CopyJob<'_> {
             let copy_image =
                 |name| registry::copy(self.source, target, name, self.args.jobs, transferred_bytes);
             let attachments = self.attachments_to_copy();
+
             // Set the tag last, so that an admission check never finds it unsigned.
             let is_tag_deferred =
                 (!attachments.is_empty() || self.key.is_some()) && matches!(target, CopyTarget::Registry(_));
@@ -107,12 +112,14 @@ impl CopyJob<'_> {
             for attachment in attachments {
                 attachment.copy_to(target, transferred_bytes)?;
             }
+
             let signature = self.sign(target)?;
             if is_tag_deferred {
                 copy_image(name)?;
             }
             Ok((report, signature))
         };
+
         let Some(reference) = registry::parse_reference(self.destination) else {
             return match self.destination {
                 ImageLocation::Layout { directory, name } => {
@@ -130,6 +137,7 @@ impl CopyJob<'_> {
                 }
             };
         };
+
         let mismatch = |expected, found| registry::Error::DigestMismatch {
             context: reference.to_string(),
             expected,
@@ -138,6 +146,7 @@ impl CopyJob<'_> {
         if let Some(expected) = reference.digest.as_ref().filter(|expected| *expected != root) {
             return Err(mismatch(expected.clone(), root.clone()));
         }
+
         let source_ref = registry::parse_reference(&self.args.source)
             .filter(|source_ref| source_ref.registry == reference.registry);
         let mount_candidates = source_ref
@@ -146,6 +155,7 @@ impl CopyJob<'_> {
             .chain(self.args.mount_from.iter().cloned());
         let repository =
             self.registries.repository(&reference, Permission::Push)?.with_mount_sources(mount_candidates);
+
         if let (true, Some(tag)) = (self.args.if_absent, &reference.tag)
             && let Some(existing_digest) =
                 repository.digest(tag)?.filter(|existing_digest| existing_digest != root)

@@ -113,6 +113,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     for destination in &args.destinations {
         registry::check_reference(destination).context("reading arguments")?;
     }
+
     let (key, secrets) = read_key(args)?.unzip();
     let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
     let source = registries
@@ -120,6 +121,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         .map_err(|error| job::registry_error("reading", &args.source, error))?;
     let (source, missing_platforms) =
         source.drop_missing_platforms().context(format!("reading {}", args.source))?;
+
     if !missing_platforms.is_empty() {
         cli::warn(format!(
             "{}: it also lists {}, but does not contain it",
@@ -127,12 +129,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             missing_platforms.join(", ")
         ));
     }
+
     // An image of a registry is published already.
     if let Some(secrets) = secrets
         && registry::parse_reference(&args.source).is_none()
     {
         secrets::refuse_leak(&source, &secrets)?;
     }
+
     let attachments = list_attachments(args, &registries, &source)?;
     let mut errors = Vec::new();
     let mut exit_status = Answer::Yes;
@@ -145,12 +149,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             destination,
             key: key.as_ref(),
         };
+
         match job.run(out)? {
             Ok(true) => {}
             Ok(false) => exit_status = Answer::No,
             Err(error) => errors.push(error),
         }
     }
+
     // If only some destinations failed, the status is 1 and the records identify them.
     if errors.len() == args.destinations.len() {
         // Prefer a transient error, because a retry may then help for at least one destination.
@@ -161,6 +167,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         return Err(error);
     }
+
     for error in errors {
         exit_status = Answer::No;
         cli::warn(error.to_string());
@@ -183,6 +190,7 @@ fn read_key(args: &Args) -> cli::Result<Option<(PrivateKey, Vec<Secret>)>> {
             format!("{local}: only an image in a registry can be signed"),
         ));
     }
+
     let password = std::env::var("COSIGN_PASSWORD").unwrap_or_default();
     let content = cli::read_secret_bytes(source)?;
     let key = PrivateKey::parse(&content, &password).context(context)?;
@@ -203,6 +211,7 @@ fn list_attachments(
     if args.attachments == AttachmentPolicy::Never {
         return Ok(Vec::new());
     }
+
     let listed = registries.attachments(&args.source, source);
     match listed.map_err(|error| job::registry_error("listing the signatures of", &args.source, error)) {
         Err(error) if error.kind() == FaultKind::Invalid => {

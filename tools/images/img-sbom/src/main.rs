@@ -114,10 +114,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             out.emit(&bom.list)?;
         }
     }
+
     let unread_messages = bom.list.unread.iter().map(|file| format!("{}: {}", file.location, file.why));
     if bom.packages.is_empty() && !bom.list.unread.is_empty() {
         return Err(Error::invalid_all(context, unread_messages));
     }
+
     // SBOM documents have no summary record, so report unreadable files as warnings.
     if matches!(args.format, OutputFormat::Cyclonedx | OutputFormat::Spdx) {
         unread_messages.for_each(cli::warn);

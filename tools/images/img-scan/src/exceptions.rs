@@ -84,12 +84,14 @@ mod tests {
             );
             Vex::parse(vex_json.as_bytes()).unwrap()
         };
+
         let waived_by = |documents| {
             let mut vuln = vuln.clone();
             Exceptions { documents, waivers: Waivers::default() }
                 .apply(&ScannedImage::new(&sbom::Bom::default()), &mut vuln);
             vuln.waived
         };
+
         let not_affected = document("not_affected", "2026-01-01");
         let affected = document("affected", "2026-02-01");
         assert_eq!(waived_by(vec![not_affected.clone()]).as_deref(), Some("VEX: not affected"));

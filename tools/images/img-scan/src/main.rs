@@ -185,16 +185,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         now,
         max_age: *args.max_db_age,
     };
+
     bom.list.unread.extend(scanner.packages_without_source(&bom).context("reading the database")?);
     for note in scanner.packages_without_feed(&bom) {
         cli::warn(format!("{}: {}", note.location, note.why));
         bom.list.harmless.push(note);
     }
+
     let mut findings = scanner.findings(&bom).context("reading the database")?;
     let scanned_image = sbom::vex::ScannedImage::new(&bom);
     for vuln in &mut findings {
         exceptions.apply(&scanned_image, vuln);
     }
+
     let coverage =
         scanner.coverage(&bom, findings.len() as u64, args.allow_gaps).context("reading the database")?;
     if let [first, others @ ..] = &coverage.guessed[..] {
@@ -208,6 +211,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             "scan the build's own package list with --sbom, such as that of CycloneDX's Maven plugin",
         );
     }
+
     let scan_result = ScanResult { bom: &bom, findings: &findings, coverage: &coverage, now };
     match args.format.report(&scan_result) {
         Some(report) => out.write(report.as_bytes())?,
@@ -226,6 +230,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             out.emit(&coverage)?;
         }
     }
+
     exit_status(&coverage, &bom)
 }
 
@@ -297,6 +302,7 @@ fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
                 return Err(Error::unavailable(context, format!("{error}: no package in it can be checked"))
                     .hint("some programs do not record their packages; continue with --allow-gaps"));
             }
+
             let hint = match error {
                 "stale_data" => {
                     "rebuild the database (with --as-of for a feed that rarely changes), or raise --max-db-age; releases past their end of life get no new data: use a newer base image"

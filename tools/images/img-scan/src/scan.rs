@@ -30,10 +30,12 @@ impl Scanner<'_> {
         for package in &bom.packages {
             by_purl.entry(&package.purl).or_default().push(package);
         }
+
         let mut distro_packages: HashMap<&str, &Package> = HashMap::new();
         for package in bom.packages.iter().filter(|package| package.kind.is_distro()) {
             distro_packages.entry(&package.name).or_insert(package);
         }
+
         let mut findings = Vec::new();
         let projects = InstalledProjects::new(&bom.packages);
         for packages in by_purl.values() {
@@ -46,6 +48,7 @@ impl Scanner<'_> {
             let owner =
                 if vuln_matches.is_empty() { None } else { owning_package(&distro_packages, packages) };
             let verdict = owner.map(|owner| DistroVerdict::read(self.database, owner)).transpose()?;
+
             for hit in vuln_matches {
                 let mut vuln = self.finding(&bom.list.target, packages, hit);
                 if let Some(verdict) = &verdict {
@@ -54,6 +57,7 @@ impl Scanner<'_> {
                 findings.push(vuln);
             }
         }
+
         findings.sort_by(|a, b| {
             let priority =
                 |vuln: &Vulnerability| (vuln.exploited == Some(true), vuln.finding.severity, vuln.epss_ppm);
@@ -68,6 +72,7 @@ impl Scanner<'_> {
         let name = &package.name;
         let fixed_version = hit.fixed;
         let update_advice = fixed_version.as_ref().map(|fixed| format!("update {name} to {fixed}"));
+
         Vulnerability {
             finding: Finding {
                 tool: "img-scan".to_owned(),
@@ -119,6 +124,7 @@ impl Scanner<'_> {
                     .any(|name| distro.starts_with(name));
             let is_keyed_by_source = matches!(package.kind, PackageType::Deb | PackageType::Apk)
                 || package.kind == PackageType::Rpm && is_keyed_by_source;
+
             let (data_state, _) =
                 self.database.data_state(package.kind, Some(distro), self.now, self.max_age);
             if is_keyed_by_source
@@ -133,6 +139,7 @@ impl Scanner<'_> {
                 });
             }
         }
+
         Ok(unmatchable_packages)
     }
 
@@ -151,6 +158,7 @@ impl Scanner<'_> {
             let dir = package.location.rsplit_once('/').map_or(package.kind.as_str(), |(dir, _)| dir);
             names_by_dir.entry((dir, optional_feed(package))).or_default().push(&package.name);
         }
+
         let to_note = |((dir, feed), names): ((&str, Option<&str>), Vec<&str>)| {
             let cause = feed.map_or("no feed covers them".to_owned(), |feed| {
                 format!("the database lacks the feed {feed} (vulndb-build --fetch {feed})")
@@ -183,6 +191,7 @@ impl Scanner<'_> {
             }
             advisory_types.insert(advisory_type);
         }
+
         let sets: Vec<_> = groups
             .into_iter()
             .filter_map(|((kind, distro), (packages, advisory_types))| {
@@ -193,6 +202,7 @@ impl Scanner<'_> {
                 Some(CoveredSet { kind, distro: distro.map(str::to_owned), packages, data, data_from })
             })
             .collect();
+
         let has_state = |data_state: DataState| sets.iter().any(|set| set.data == data_state);
         let error = if allow_gaps {
             None
@@ -206,6 +216,7 @@ impl Scanner<'_> {
         } else {
             None
         };
+
         Ok(Coverage {
             guessed,
             exploited_data: Some(self.database.exploited_list_state(self.now, self.max_age)),
@@ -288,12 +299,14 @@ mod tests {
             records: 0,
         };
         builder.start_feed(feed, false);
+
         for entry in OSV_ENTRIES {
             let EntryContent::Advisory(advisory) = parse_osv_json(entry.as_bytes()).unwrap().content else {
                 panic!("the entry was skipped")
             };
             builder.add(*advisory).unwrap();
         }
+
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("v.db");
         std::fs::write(&path, builder.build().bytes).unwrap();
@@ -302,9 +315,11 @@ mod tests {
         debian.purl = format!("pkg:deb/debian/python3-urllib3@{version}");
         debian.source_name = Some("python-urllib3".into());
         debian.distro = Some("debian-12".into());
+
         let mut python = Package::new(PackageType::Pypi, "urllib3", "1.26.12", "usr/lib/python3/METADATA");
         python.purl = "pkg:pypi/urllib3@1.26.12".into();
         python.owner = Some("python3-urllib3".into());
+
         let second_copy = Package { owner: second_owner.map(str::to_owned), ..python.clone() };
         let bom = Bom { packages: vec![debian, python, second_copy], ..Bom::default() };
         let database = Database::open(&path).unwrap();
@@ -326,6 +341,7 @@ mod tests {
             |check: &str, reason: &str| (check.to_owned(), Status::NotApplicable, Some(reason.to_owned()));
         let fails =
             |check: &str, fixed: Option<&str>| (check.to_owned(), Status::Fail, fixed.map(str::to_owned));
+
         // Debian has no entry for the second CVE, and so no fix.
         assert_eq!(
             scan_urllib3("1.26.12-1+deb12u1", Some("python3-urllib3")),
@@ -342,6 +358,7 @@ mod tests {
                 fails("CVE-2023-45803", None),
             ]
         );
+
         assert_eq!(
             scan_urllib3("1.26.12-1+deb12u1", None),
             [fails("CVE-2023-43804", Some("1.26.17")), fails("CVE-2023-45803", Some("1.26.18"))],

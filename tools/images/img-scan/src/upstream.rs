@@ -12,6 +12,7 @@ pub(crate) fn database_identity(package: &Package) -> Option<Cow<'_, Package>> {
     if !matches!(package.kind, PackageType::Conda | PackageType::Generic) {
         return Some(Cow::Borrowed(package));
     }
+
     let identity = if let Some(runtime) = Runtime::from_name(&package.name) {
         Package::new(PackageType::Bitnami, runtime.name(), &runtime.advisory_version(&package.version), "")
     } else {

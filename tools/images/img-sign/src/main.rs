@@ -138,6 +138,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             (signer.map_or_else(|| keys.first_id(), |key| key.id()), status)
         }
     };
+
     let (signature_digest, error) = match status {
         SignatureStatus::Signed(manifest) => (Some(manifest.to_string()), None),
         SignatureStatus::OtherKeysOnly(manifest) => (Some(manifest.to_string()), Some("invalid".to_owned())),

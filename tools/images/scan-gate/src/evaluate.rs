@@ -32,6 +32,7 @@ pub(crate) fn verdict(
         tolerated: 0,
         upgrades: Vec::new(),
     };
+
     let mut counted_findings: BTreeMap<(bool, Severity), Vec<EvaluatedFinding>> = BTreeMap::new();
     for vuln in findings.iter().filter(|vuln| vuln.finding.status != Status::Pass) {
         let in_base = vuln.in_base == Some(true);
@@ -46,6 +47,7 @@ pub(crate) fn verdict(
             }
         }
     }
+
     for ((in_base, severity), mut entries) in counted_findings {
         let rules = if in_base { &policy.base_rules } else { &policy.app_rules };
         match rules.max_findings.iter().find(|(limited, _)| *limited == severity) {
@@ -61,6 +63,7 @@ pub(crate) fn verdict(
             _ => verdict.tolerated += entries.len() as u64,
         }
     }
+
     verdict.violations.sort_by(|a, b| b.severity.cmp(&a.severity).then_with(|| a.cmp(b)));
     verdict.upgrades = crate::upgrades::group(&verdict.violations, findings);
     verdict.pass = match (&verdict.error, verdict.violations.is_empty()) {
@@ -128,10 +131,12 @@ fn classify(policy: &Policy, rules: &Rules, vuln: &Vulnerability, now: SystemTim
         why: String::new(),
         until: None,
     };
+
     if finding.status == Status::NotApplicable {
         entry.why = vuln.waived.clone().unwrap_or_else(|| "the scan says it is not affected".to_owned());
         return Disposition::Waived(entry);
     }
+
     if let Some(waiver) = policy.waivers.find(vuln) {
         if waiver.is_active(now) {
             entry.why.clone_from(&waiver.reason);
@@ -140,6 +145,7 @@ fn classify(policy: &Policy, rules: &Rules, vuln: &Vulnerability, now: SystemTim
         }
         entry.why = format!("its waiver expired on {}", waiver.expiry());
     }
+
     if is_malware {
         entry.why = "malware".into();
         return Disposition::Denied(entry);
@@ -148,13 +154,16 @@ fn classify(policy: &Policy, rules: &Rules, vuln: &Vulnerability, now: SystemTim
         entry.why = "known to be exploited".into();
         return Disposition::Denied(entry);
     }
+
     if rules.only_fixed && finding.want.is_none() {
         return Disposition::Tolerated;
     }
+
     let grace = rules.grace_periods.iter().find(|(severity, _)| *severity == finding.severity);
     // The grace period starts with the fix, or else with publication. Without a date there is none.
     let grace_start = vuln.fixed_since.as_ref().or(vuln.published.as_ref());
     let grace_start = grace_start.and_then(|time| time.parse::<cli::Timestamp>().ok()).map(SystemTime::from);
+
     // Clamp to 9999-12-31T23:59:59Z, the last time that RFC 3339 can express.
     let max_time = SystemTime::UNIX_EPOCH + Duration::from_secs(253_402_300_799);
     let grace_end =
@@ -233,6 +242,7 @@ mod tests {
         };
         let active_verdict = verdict_for(&waiver("2026-06-15"), &vulns);
         assert_eq!((active_verdict.pass, active_verdict.waived[0].why.as_str()), (Some(true), "not called"));
+
         let expired_verdict = verdict_for(&waiver("2026-06-14"), &vulns);
         assert_eq!(expired_verdict.pass, Some(false));
         assert!(expired_verdict.violations[0].why.ends_with("its waiver expired on 2026-06-15T00:00:00Z"));
@@ -293,6 +303,7 @@ mod tests {
         malware_finding.malware = true;
         malware_finding.finding.want = None;
         malware_finding.published = Some(NOW.into());
+
         let from_old_scan = finding("MAL-2026-1", Severity::Unknown);
         for rules in ["only_fixed: true\n", "grace: {critical: 3d, unknown: 3d}\n", "max: {high: 0}\n"] {
             for vuln in [&malware_finding, &from_old_scan] {
@@ -301,6 +312,7 @@ mod tests {
                 assert_eq!(verdict.violations[0].severity, Severity::Critical);
             }
         }
+
         let waiver = "waivers: [{id: GHSA-1, reason: our own package, expires: \"2026-07-01\"}]\n";
         assert_eq!(verdict_for(waiver, &[malware_finding]).pass, Some(true));
     }
@@ -320,12 +332,14 @@ mod tests {
         let now = SystemTime::now();
         let truncated_verdict = verdict(&policy, &[], None, now);
         assert_eq!((truncated_verdict.pass, truncated_verdict.error.as_deref()), (None, Some("truncated")));
+
         let with_violation = verdict(&policy, &[finding("CVE-1", Severity::Critical)], None, now);
         assert_eq!(with_violation.pass, Some(false));
         let mut coverage = Coverage { target: "app".into(), findings: 1, ..Coverage::default() };
         assert_eq!(verdict(&policy, &[], Some(&coverage), now).pass, None, "a finding got lost");
         coverage = Coverage { findings: 0, error: Some("no_data".into()), ..coverage };
         assert_eq!(verdict(&policy, &[], Some(&coverage), now).error.as_deref(), Some("no_data"));
+
         for (rule, pass) in
             [("", None), ("incomplete_scan: warn\n", Some(true)), ("incomplete_scan: deny\n", Some(false))]
         {

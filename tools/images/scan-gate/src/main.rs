@@ -123,6 +123,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     if args.policy == Input::Stdin && args.scan == Input::Stdin {
         return Err(Error::invalid("reading arguments", "only one of policy and scan can be standard input"));
     }
+
     let now = args.at.map_or_else(SystemTime::now, Into::into);
     let mut verdicts = Vec::new();
     let mut findings = Vec::new();
@@ -145,14 +146,17 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             Err(error) => return Err(error),
         }
     }
+
     if is_truncated || !findings.is_empty() || verdicts.is_empty() {
         verdicts.push(evaluate::verdict(&policy, &findings, None, now));
     }
+
     let refused = verdicts.iter().filter(|verdict| verdict.pass == Some(false));
     let reasons: Vec<_> =
         refused.flat_map(|verdict| upgrades::summary(verdict, MAX_LOGGED_UPGRADES)).collect();
     cases.extend(ci_options::gate::failed_verdict("scan-gate", &reasons));
     cases.extend(verdicts.iter().flat_map(cases::from_verdict));
+
     for verdict in &verdicts {
         if out.is_json() {
             out.emit(verdict)?;
@@ -193,6 +197,7 @@ fn exit_status(verdicts: &[Verdict]) -> cli::Result {
     if verdicts.iter().any(|verdict| verdict.pass == Some(false)) {
         return Ok(Answer::No);
     }
+
     let Some(undecided_verdict) = verdicts.iter().find(|verdict| verdict.pass.is_none()) else {
         return Ok(Answer::Yes);
     };

@@ -69,6 +69,7 @@ fn decode_policy(root: &Field) -> Option<Policy> {
         only_fixed: false,
         allow_exploited: None,
     };
+
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
     let app = decode_rules(&mut keys, &default_rules);
@@ -78,12 +79,14 @@ fn decode_policy(root: &Field) -> Option<Policy> {
         keys.finish();
         Some(base)
     });
+
     let allow_incomplete = keys.optional_with_alias("incomplete_scan", "unjudged", |field| {
         field.one_of(&[("deny", false), ("warn", true)])
     });
     let waivers =
         keys.optional_or("waivers", Vec::new(), |field| field.list(Waiver::read)).into_iter().collect();
     keys.finish();
+
     Some(Policy {
         base_rules: base.unwrap_or_else(|| app.clone()),
         app_rules: app,

@@ -21,12 +21,14 @@ pub(crate) fn group(violations: &[EvaluatedFinding], findings: &[Vulnerability])
             violations: 0,
             unfixed: 0,
         });
+
         upgrade.severity = upgrade.severity.max(violation.severity);
         upgrade.violations += 1;
         let Some(fixed_version) = &violation.want else {
             upgrade.unfixed += 1;
             continue;
         };
+
         let scheme = Scheme::for_package_type(package.kind);
         if upgrade
             .want
@@ -36,6 +38,7 @@ pub(crate) fn group(violations: &[EvaluatedFinding], findings: &[Vulnerability])
             upgrade.want = Some(fixed_version.clone());
         }
     }
+
     let mut upgrades: Vec<_> = upgrades.into_values().collect();
     upgrades.sort_by_key(|upgrade| (Reverse(upgrade.severity), Reverse(upgrade.violations)));
     upgrades
@@ -67,6 +70,7 @@ fn headline(verdict: &Verdict) -> String {
         (Some(false), 1) => format!("{target} is refused: 1 violation"),
         (Some(false), count) => format!("{target} is refused: {count} violations"),
     };
+
     match verdict.upgrades.iter().filter(|upgrade| upgrade.want.is_some()).count() {
         0 => {}
         1 => line += "; upgrade this package",

@@ -43,6 +43,7 @@ pub(crate) fn push(
         let layer = Descriptor::from_content(layer_type, &layer_bytes);
         repository.push_bytes(&config, &config_bytes)?;
         repository.push_bytes(&layer, &layer_bytes)?;
+
         let manifest_bytes = to_json(&Manifest {
             schema_version: 2,
             media_type: Some(media_type::MANIFEST.to_owned()),
@@ -52,14 +53,17 @@ pub(crate) fn push(
             subject: None,
             annotations: BTreeMap::new(),
         })?;
+
         let manifest = Descriptor::from_content(media_type::MANIFEST, &manifest_bytes);
         if let Some(key) = key {
             repository.push_manifest(&manifest, &manifest_bytes, manifest.digest.as_str(), None)?;
             Signatures::new(repository.clone(), reference, &manifest.digest).add_to(&manifest, key)?;
         }
+
         repository.push_manifest(&manifest, &manifest_bytes, reference.digest_or_tag(), None)?;
         Ok(reference.with_digest(manifest.digest).to_string())
     };
+
     let pushed = match push_artifact(CONFIG_MEDIA_TYPE, LAYER_MEDIA_TYPE) {
         Err(error) if error.is_rejected() && error.code() != "denied" => {
             push_artifact(GENERIC_CONFIG_MEDIA_TYPE, GENERIC_LAYER_MEDIA_TYPE)
@@ -91,6 +95,7 @@ pub(crate) fn pull(
             return Ok(None);
         }
     }
+
     let manifest = Manifest::parse(&source.read_document(&source.root).context(&context)?).ok();
     let manifest = manifest.filter(|manifest| {
         [CONFIG_MEDIA_TYPE, GENERIC_CONFIG_MEDIA_TYPE].contains(&&*manifest.config.media_type)
@@ -99,6 +104,7 @@ pub(crate) fn pull(
     let manifest = manifest.ok_or_else(|| Error::invalid(&context, "it was not pushed by vulndb-build"))?;
     let config = source.read_document(&manifest.config).context(&context)?;
     let record: VulnerabilityDatabase = serde_json::from_slice(&config).invalid(&context)?;
+
     if !File::open(path).and_then(files::sha256_hex_reader).is_ok_and(|sha256| sha256 == record.sha256) {
         if let Ok(current) = Database::open(path)
             && is_older(&record, &current)
@@ -113,6 +119,7 @@ pub(crate) fn pull(
         let blob = VerifyingReader::new(repository.blob(layer, 0).map_err(to_error)?, layer);
         install(blob, &record, path, &context)?;
     }
+
     let reference = Some(reference.with_digest(digest.clone()).to_string());
     Ok(Some(VulnerabilityDatabase { path: path.display().to_string(), reference, ..record }))
 }

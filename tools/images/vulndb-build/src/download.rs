@@ -69,9 +69,11 @@ impl Downloader {
                 "expected an HTTP or HTTPS URL without a password",
             ));
         }
+
         let context = format!("opening {}", dir.display());
         fs::create_dir_all(dir).context(&context)?;
         let retry = Retry::new(Duration::from_millis(200), Duration::from_secs(5));
+
         Ok(Self {
             client: Client::new(&config.http).context("using the certificates")?,
             mirror,
@@ -88,6 +90,7 @@ impl Downloader {
         let dir = self.dir.join(feed.name);
         let context = format!("writing {}", dir.display());
         fs::create_dir_all(&dir).context(&context)?;
+
         let checked_at = advisories::normalize_timestamp(&cli::rfc3339(SystemTime::now()).to_string());
         let mut cache =
             FeedCache { downloader: self, dir: &dir, previous: self.state(feed), files: BTreeMap::new() };
@@ -95,6 +98,7 @@ impl Downloader {
         if cache.files.is_empty() {
             return Err(Error::invalid(format!("downloading {}", feed.name), "its index lists no file"));
         }
+
         let state = State { version: STATE_VERSION, checked_at, files: cache.files };
         let json = serde_json::to_vec(&state).invalid(&context)?;
         files::replace(&dir.join(STATE_FILE), &json, &Attributes::mode(0o644)).context(&context)?;
@@ -141,6 +145,7 @@ impl Downloader {
         };
         let context = format!("downloading {url}");
         cli::verbose(&context);
+
         let mut retry = self.retry.clone();
         loop {
             let response = self.follow_redirects(&url, validators);
@@ -164,10 +169,12 @@ impl Downloader {
                     request = request.header(name, value);
                 }
             }
+
             let response = self.client.send(&request, self.deadline)?;
             if !matches!(response.status(), 301..=303 | 307 | 308) {
                 return Ok(response);
             }
+
             let next = response.header("location").and_then(|location| url.join(location).ok());
             let next = next.ok_or_else(|| invalid("a redirect without a URL"))?;
             if url.scheme() == "https" && next.scheme() != "https" {
@@ -175,6 +182,7 @@ impl Downloader {
             }
             url = next;
         }
+
         Err(invalid("too many redirects"))
     }
 }

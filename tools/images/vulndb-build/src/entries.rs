@@ -139,8 +139,10 @@ pub(crate) fn read_all(format: FeedFormat, members: &[FeedFile]) -> Result<Vec<P
                 next_index.store(members.len(), Ordering::Relaxed);
             }
         }
+
         parsed_files
     };
+
     let worker_count = thread::available_parallelism().map_or(1, usize::from).min(members.len().max(1));
     let mut parsed_files = thread::scope(|scope| {
         let workers: Vec<_> = (0..worker_count).map(|_| scope.spawn(parse_files)).collect();
@@ -157,6 +159,7 @@ pub(crate) fn read_all(format: FeedFormat, members: &[FeedFile]) -> Result<Vec<P
 fn read_file(format: FeedFormat, path: &Path) -> Result<ParsedFile> {
     let context = || format!("reading {}", path.display());
     let extension = file_extension(&path.to_string_lossy());
+
     // Most files hold one entry, and a feed may have hundreds of thousands of files.
     let mut entries = Vec::with_capacity(1);
     if format == FeedFormat::Osv && extension == "zip" {
@@ -166,10 +169,12 @@ fn read_file(format: FeedFormat, path: &Path) -> Result<ParsedFile> {
             entries,
         });
     }
+
     let has_many_entries =
         format != FeedFormat::Rustsec && !(format == FeedFormat::Osv && is_single_entry(&extension));
     let (bytes, sha256) =
         read_decoded(path, if has_many_entries { MAX_FILE_BYTES } else { MAX_ENTRY_BYTES })?;
+
     // Reject a truncated list entirely: the missing part may hold the most important entries.
     if let Err(error) = parse_entries(format, &extension, &bytes, &mut entries) {
         entries = vec![Entry::damaged(String::new(), 1, &bytes, error)];
@@ -190,6 +195,7 @@ fn parse_entries(
         EntryContent::Advisory(advisory) => add_by_id(&advisory.id.clone(), Ok(entry)),
         EntryContent::Skipped(_) => add_by_id("", Ok(entry)),
     };
+
     match (format, extension) {
         // Some feeds put all entries into one JSON array.
         (FeedFormat::Osv, "json") if bytes.starts_with(b"[") => {
@@ -222,6 +228,7 @@ fn parse_entries(
             return Err("it has no advisories".into());
         }
     }
+
     Ok(())
 }
 
@@ -230,11 +237,13 @@ pub(crate) fn read_decoded(path: &Path, limit: u64) -> Result<(Vec<u8>, String)>
     let context = || format!("reading {}", path.display());
     let bytes = files::read(path, limit).context(context())?;
     let sha256 = files::sha256_hex(&bytes);
+
     // Fast path for plain text: a feed may have hundreds of thousands of files.
     let is_plain = matches!(bytes.as_slice(), [b'{' | b'[' | b'`' | b'#' | b'<' | b'a'..=b'z', second, ..] if *second != 0);
     if is_plain {
         return Ok((bytes, sha256));
     }
+
     let mut decoded_bytes = Vec::new();
     if bytes.starts_with(b"BZh") {
         let decoder = bzip2::bufread::MultiBzDecoder::new(bytes.as_slice());
@@ -245,6 +254,7 @@ pub(crate) fn read_decoded(path: &Path, limit: u64) -> Result<(Vec<u8>, String)>
             .read_to_end(&mut decoded_bytes)
             .context(context())?;
     }
+
     if decoded_bytes.len() as u64 > limit {
         return Err(Error::invalid(context(), format!("larger than {limit} bytes when unpacked")));
     }
@@ -297,6 +307,7 @@ fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
         if !is_single_entry(&extension) {
             continue;
         }
+
         let mut bytes = Vec::new();
         let parse_result = match file.take(MAX_ENTRY_BYTES + 1).read_to_end(&mut bytes) {
             Ok(length) if length as u64 > MAX_ENTRY_BYTES => {
@@ -310,6 +321,7 @@ fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
         };
         entries.push(Entry::new(member, 1, &bytes, parse_result));
     }
+
     Ok(())
 }
 
@@ -339,6 +351,7 @@ mod tests {
             std::fs::write(&path, bytes).unwrap();
             assert!(read_file(FeedFormat::Osv, &path).unwrap().entries[0].parse_result.is_ok(), "{name}");
         }
+
         for (name, start, expected) in
             [("e.json.xz", b"\xfd7zXZ\0".to_vec(), "xz"), ("f", tar_header(), "tar archive")]
         {

@@ -44,6 +44,7 @@ pub(crate) fn from_args(args: &Args, public: &[PublicFeed]) -> Result<Vec<Feed>>
         let name = spec.split_once('=').map_or(default_name.as_ref(), |(name, _)| name).to_owned();
         feeds.push(Feed { name, format: FeedFormat::Osv, paths: vec![path.into()], fetched_at: None });
     }
+
     for (name, format, paths) in [
         ("rustsec", FeedFormat::Rustsec, args.rustsec.as_slice()),
         ("alpine-secdb", FeedFormat::Secdb, &args.secdb),
@@ -60,6 +61,7 @@ pub(crate) fn from_args(args: &Args, public: &[PublicFeed]) -> Result<Vec<Feed>>
             feeds.push(Feed { name: name.into(), format, paths: paths.to_vec(), fetched_at: None });
         }
     }
+
     let mut names: Vec<&str> =
         feeds.iter().map(|feed| feed.name.as_str()).chain(public.iter().map(|feed| feed.name)).collect();
     names.sort_unstable();
@@ -135,12 +137,14 @@ impl Collector {
             (FeedFormat::Announcements, _) => name.ends_with("list") && !name.starts_with("CVE"),
             (_, extension) => extension == "json" && !name.ends_with("photon_versions.json"),
         };
+
         let members = list_files(&feed.paths, is_feed_file)?;
         let files = read_all(feed.format, &members)?;
         if files.iter().all(|file| file.entries.is_empty()) {
             let context = format!("reading {}", feed.paths[0].display());
             return Err(Error::invalid(context, format!("it has no entry for {}", feed.name)));
         }
+
         // Rejecting a damaged file hides how much is missing, so only `--reject` allows it, for local files.
         if self.rejects.is_none() || feed.fetched_at.is_some() {
             for (member, entry) in members
@@ -157,6 +161,7 @@ impl Collector {
                 }
             }
         }
+
         // Rejecting every entry individually would produce a database without this feed, so fail instead.
         let entries = || files.iter().flat_map(|file| &file.entries);
         if entries().all(|entry| entry.parse_result.is_err()) {
@@ -166,6 +171,7 @@ impl Collector {
                 .map_or("", |invalid| &invalid.reason);
             return Err(Error::invalid(context, format!("no valid entry in it: {reason}")));
         }
+
         let file_checksums =
             members.iter().zip(&files).map(|(member, file)| (member.name.as_str(), file.sha256.as_str()));
         let sha256 = checksum(file_checksums);
@@ -174,12 +180,14 @@ impl Collector {
         let withdrawn_entries =
             valid_entries.clone().filter(|item| item.content == Err(SkipReason::Withdrawn));
         self.counts.withdrawn_by_feed.insert(feed.name.clone(), withdrawn_entries.count() as u64);
+
         let now =
             advisories::normalize_timestamp(&cli::rfc3339(SystemTime::now()).to_string()).unwrap_or_default();
         let modified_times = valid_entries.filter_map(|item| advisories::normalize_timestamp(&item.modified));
         let date = self.stated_date(feed).or_else(|| newest_time(modified_times, &now));
         let feed_info = VulnerabilityFeed { name: feed.name.clone(), date, sha256, records: 0 };
         self.builder.start_feed(feed_info, feed.format == FeedFormat::Tracker);
+
         for (member, file) in members.iter().zip(files) {
             // Advisories for the compiler and the standard library do not concern a crate.
             let is_crate = feed.format != FeedFormat::Rustsec || !member.name.starts_with("rust/");
@@ -206,6 +214,7 @@ impl Collector {
             },
             Err(invalid) => self.reject(&location, entry.line, &invalid.bytes, &invalid.reason)?,
         }
+
         Ok(())
     }
 
@@ -219,6 +228,7 @@ impl Collector {
             self.warn(&format!("{location}: {position}: the entry is rejected: {reason}"));
             return Ok(());
         };
+
         // A record is one line, also for an entry that was indented.
         let compact = if bytes.contains(&b'\n') {
             serde_json::from_slice::<serde_json::Value>(bytes).ok()
@@ -263,9 +273,11 @@ impl Collector {
         if scores.is_empty() {
             return Err(empty_list_error(path));
         }
+
         for score in scores {
             self.builder.set_epss(score.cve, score.ppm);
         }
+
         self.start_auxiliary_feed(feed, &date, sha256);
         Ok(())
     }
@@ -282,12 +294,14 @@ impl Collector {
             date = date.max(timestamp.invalid(format!("reading {}", member.path.display()))?);
             checksums.push(sha256);
         }
+
         if vectors.is_empty() {
             return Err(empty_list_error(&feed.paths[0]));
         }
         for (cve, vector) in vectors {
             self.builder.set_fallback_vector(cve, vector);
         }
+
         let listing =
             members.iter().zip(&checksums).map(|(member, sha256)| (member.name.as_str(), sha256.as_str()));
         self.start_auxiliary_feed(feed, &date, checksum(listing));

@@ -214,11 +214,13 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     if (args.push.is_some() || args.pull.is_some()) != (args.key.is_some() || args.unsigned) {
         return Err(Error::invalid("reading arguments", "--push and --pull go with --key or --unsigned"));
     }
+
     let path = cli::cache_path(args.output.as_deref(), "BAREPLANE_VULNDB", "vulns.db")?;
     let Some(reference) = &args.pull else { return build(args, &path, out) };
     let key = args.key.as_ref().map(cli::read_secret_bytes).transpose()?;
     let key = key.map(|pem| TrustedKeys::parse(&pem)).transpose().context("reading --key")?;
     create_default_dir(args, &path)?;
+
     let Some(record) = artifact::pull(&registries(args)?, reference, &path, key.as_ref())? else {
         return Ok(Answer::No);
     };
@@ -232,6 +234,7 @@ fn build(args: &Args, path: &Path, out: &mut cli::Out) -> cli::Result {
     let is_given =
         [("kev", args.kev.is_some()), ("epss", args.epss.is_some()), ("nvd", !args.nvd.is_empty())];
     public_feeds.retain(|feed| !is_given.contains(&(feed.name, true)));
+
     let local_feeds = feeds::from_args(args, &public_feeds)?;
     let mut formats =
         local_feeds.iter().map(|feed| feed.format).chain(public_feeds.iter().map(|feed| feed.format));
@@ -240,12 +243,14 @@ fn build(args: &Args, path: &Path, out: &mut cli::Out) -> cli::Result {
             "download them with --fetch all, or give files: --osv, --secdb, --debian-tracker and others";
         return Err(Error::invalid("reading feeds", "none found").hint(hint));
     }
+
     let key = signing_key(args)?;
     create_default_dir(args, path)?;
     let mut collector = Collector::new(args.as_of.clone(), args.reject.as_deref())?;
     for feed in &local_feeds {
         collector.add_feed(feed)?;
     }
+
     let mut failures = add_public_feeds(args, path, &public_feeds, &mut collector)?;
     let (database, counts) = collector.finish()?;
     let is_lost = |name: &str| {
@@ -259,22 +264,26 @@ fn build(args: &Args, path: &Path, out: &mut cli::Out) -> cli::Result {
         }
         return Err(error);
     }
+
     for (name, error) in &failures {
         let date = database.feeds.iter().find(|feed| feed.name == *name).and_then(|feed| feed.date.as_ref());
         let outcome = date.map_or("is left out".to_owned(), |date| format!("stays as of {date}"));
         cli::warn(format!("{error}; the feed {name} {outcome}"));
     }
+
     cli::info(counts.to_string());
     if let Some(max) = args.max_reject.filter(|max| counts.rejected > *max) {
         cli::warn(format!("more than {max} entries were rejected: {} is unchanged", path.display()));
         return Ok(Answer::No);
     }
+
     let shrunken_feeds = shrink::shrunken_feeds(path, &database.feeds, &counts.withdrawn_by_feed);
     if !shrunken_feeds.is_empty() && !args.allow_shrink {
         let warning = format!("{}: {} is unchanged", shrunken_feeds.join("; "), path.display());
         cli::warn_with_hint(warning, "download it again; if the entries are really gone, use --allow-shrink");
         return Ok(Answer::No);
     }
+
     files::replace(path, &database.bytes, &Attributes::mode(0o644))
         .context(format!("writing {}", path.display()))?;
     let mut record = VulnerabilityDatabase {
@@ -289,10 +298,12 @@ fn build(args: &Args, path: &Path, out: &mut cli::Out) -> cli::Result {
         failed_feeds: failures.iter().map(|(name, _)| (*name).to_owned()).collect(),
         reference: None,
     };
+
     if let Some(reference) = &args.push {
         record.reference =
             Some(artifact::push(&registries(args)?, reference, &record, &database.bytes, key.as_ref())?);
     }
+
     out.emit(&record)?;
     Ok(Answer::from(failures.is_empty()))
 }
@@ -308,6 +319,7 @@ fn add_public_feeds(
     if feeds.is_empty() {
         return Ok(failures);
     }
+
     let cache = args.cache.clone().unwrap_or_else(|| database.with_added_extension("feeds"));
     let downloader = Downloader::new(&cache, args.feed_mirror.as_deref(), &args.registries.access()?)?;
     let progress = cli::Progress::default();
@@ -320,6 +332,7 @@ fn add_public_feeds(
         }
         failures.extend(refreshed.and(added).err().map(|error| (feed.name, error)));
     }
+
     Ok(failures)
 }
 

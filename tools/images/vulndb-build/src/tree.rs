@@ -26,6 +26,7 @@ pub(crate) fn list_files(paths: &[PathBuf], filter: impl Fn(&str) -> bool) -> Re
             feed_files.push(FeedFile { path: path.clone(), name });
         }
     }
+
     feed_files.sort_by(|a, b| (&a.name, &a.path).cmp(&(&b.name, &b.path)));
     Ok(feed_files)
 }
@@ -50,6 +51,7 @@ fn walk(
             feed_files.push(FeedFile { path: entry.path(), name });
         }
     }
+
     Ok(())
 }
 

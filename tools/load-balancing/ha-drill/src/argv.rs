@@ -32,9 +32,11 @@ impl FromStr for Argv {
                 _ => current_arg.get_or_insert_default().push(c),
             }
         }
+
         if quote.is_some() {
             return Err("a quote is not closed".into());
         }
+
         args.extend(current_arg);
         if args.is_empty() { Err("no command".into()) } else { Ok(Self(args)) }
     }

@@ -31,6 +31,7 @@ impl RepairGuard {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
+
         let mut child = process::spawn_detached(&mut shell)?;
         let pipe = child.stdin.take();
         Ok(Self { child, pipe, _inhibitor: ShutdownInhibitor::acquire() })

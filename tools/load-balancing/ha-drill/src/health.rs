@@ -82,6 +82,7 @@ impl HealthCheck {
             if should_abort() || Instant::now() + PROBE_INTERVAL >= deadline {
                 return Err(problem);
             }
+
             thread::sleep(PROBE_INTERVAL);
         }
     }
@@ -102,6 +103,7 @@ impl HealthCheck {
             }
             Some(holder_names)
         };
+
         if let Some(ready) = &self.ready_command {
             run_command(ready).map_err(|reason| format!("not ready: {reason}"))?;
         }
@@ -124,6 +126,7 @@ pub(crate) fn run_command(argv: &[String]) -> Result<(), String> {
         ProcessExit::Signal(number) => format!("signal {number}"),
         ProcessExit::TimedOut => format!("still running after {} s", COMMAND_TIMEOUT.as_secs()),
     };
+
     let stderr = String::from_utf8_lossy(&output.stderr);
     let last_line = stderr.lines().rfind(|line| !line.trim().is_empty());
     let last_line = last_line.map_or_default(|line| format!(": {}", line.trim()));

@@ -118,6 +118,7 @@ pub(crate) fn duplicate_time(nodes: &[Vec<Observation>]) -> Duration {
     for (from, to) in nodes.iter().flat_map(|observations| holding_intervals(observations)) {
         edges.extend([(from, 1), (to, -1)]);
     }
+
     // At equal times, ends sort before starts, so adjacent intervals do not overlap.
     edges.sort_unstable();
     let mut holder_count = 0;
@@ -130,6 +131,7 @@ pub(crate) fn duplicate_time(nodes: &[Vec<Observation>]) -> Duration {
         holder_count += delta;
         previous_edge_at = at;
     }
+
     total_overlap
 }
 
@@ -147,6 +149,7 @@ pub(crate) fn count_moves(before: Option<usize>, nodes: &[Vec<Observation>], aft
         .flat_map(|(node, observations)| observations.iter().map(move |(at, has_vip)| (*at, node, *has_vip)))
         .collect();
     timeline.sort_unstable();
+
     let mut node_states = vec![None; nodes.len()];
     let mut last_holder = before;
     let mut move_count = 0;
@@ -158,6 +161,7 @@ pub(crate) fn count_moves(before: Option<usize>, nodes: &[Vec<Observation>], aft
             last_holder = Some(sole_holder);
         }
     }
+
     move_count + u32::from(last_holder.zip(after).is_some_and(|(last_holder, after)| last_holder != after))
 }
 

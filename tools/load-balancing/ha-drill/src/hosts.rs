@@ -85,6 +85,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
     options.check_limits()?;
     let mut platform = Input::File(options.file.clone()).parse_document(platform::parse)?;
     platform.resolve_paths(options.file.parent().unwrap_or(&options.file));
+
     let hosts = options.selected_hosts(&platform)?;
     let drill = Drill {
         options,
@@ -93,6 +94,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         applications: Application::prepare_all(&options.applications, *options.deadline)?,
         stop: StopSignal::on_signals().unavailable("watching for signals")?,
     };
+
     let mut turns = Vec::new();
     let result = run_turns(&drill, &hosts, &mut turns, out);
     if !out.is_json() && !turns.is_empty() {
@@ -106,6 +108,7 @@ fn run_turns(drill: &Drill, hosts: &[&Host], turns: &mut Vec<DrillHost>, out: &m
         if !drill.options.plan {
             drill.await_health()?;
         }
+
         let mut turn = plan::plan_turn(drill, host)?;
         if !drill.options.plan && turn.error.is_none() {
             cli::info(format!("{}: {} for {} s", host.name, turn.fault, turn.duration_ms / 1000));
@@ -115,11 +118,13 @@ fn run_turns(drill: &Drill, hosts: &[&Host], turns: &mut Vec<DrillHost>, out: &m
             out.emit(&turn)?;
             out.flush()?;
         }
+
         let must_stop = matches!(turn.error.as_deref(), Some("not-injected" | "not-healed" | "interrupted"));
         turns.push(turn);
         if must_stop {
             break;
         }
     }
+
     Ok(())
 }

@@ -72,6 +72,7 @@ impl Lab {
                 .into_iter()
                 .chain(has_empty_command.then(|| format!("{}: a command has no words", scenario.name())))
         });
+
         let is_empty = |argv: &&Vec<String>| argv.is_empty();
         let other_errors = [Some(&self.address), self.ready.as_ref()].into_iter().flatten().filter(is_empty);
         let other_errors = other_errors.map(|_| "`address` or `ready` has no words".to_owned());
@@ -99,6 +100,7 @@ impl Lab {
                 argv.push(arg.replace("{node}", name));
             }
         }
+
         Ok(argv)
     }
 }

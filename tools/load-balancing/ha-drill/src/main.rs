@@ -278,6 +278,7 @@ fn plan(drill: &Drill, predicted: Option<PredictedMs>, out: &mut Out) -> cli::Re
     let commands = drill.expand_commands(holders.as_deref());
     let can_start = commands.is_ok()
         && (drill.health.nodes.is_empty() || holders.as_ref().is_some_and(|holders| holders.len() == 1));
+
     // If no node can be selected, print the commands with their placeholders.
     let commands = commands.unwrap_or_else(|_| run::ExpandedCommands::unexpanded(&drill.commands));
     out.emit(&DrillPlan {
@@ -319,6 +320,7 @@ fn run_drills(
                 failure = Some(error);
             }
         }
+
         if let Err(reason) = &repair {
             cli::warn(format!("healing {}: {reason}", drill.scenario));
             return report_summary(options, drill, predicted, &completed_runs, Some("not-healed"), out);
@@ -327,6 +329,7 @@ fn run_drills(
             break;
         }
     }
+
     let error = match &failure {
         None => None,
         Some(RunError::Interrupted) => Some("interrupted"),
@@ -400,6 +403,7 @@ impl RequestLog {
             serde_json::to_writer(&mut *file, &record).map_err(std::io::Error::from).context(&self.1)?;
             file.write_all(b"\n").context(&self.1)?;
         }
+
         file.flush().context(&self.1)
     }
 }

@@ -31,6 +31,7 @@ pub(crate) fn analyze(samples: &[Sample], fault_at: Duration) -> OutageStats {
     for code in failures().filter_map(|sample| sample.error) {
         *errors.entry(code.to_owned()).or_default() += 1;
     }
+
     let last_failure_at =
         failures().filter(|sample| sample.finished_at >= fault_at).map(|sample| sample.started_at).max();
     let recovered_at = last_failure_at.and_then(|last| {
@@ -58,10 +59,12 @@ fn longest_gaps(samples: &[Sample], fault_at: Duration) -> (Duration, Duration) 
     let mut response_times: Vec<_> =
         samples.iter().filter(|sample| sample.error.is_none()).map(|sample| sample.finished_at).collect();
     response_times.sort_unstable();
+
     let end = samples.iter().map(|sample| sample.started_at).max().unwrap_or_default();
     if response_times.last().is_none_or(|last| *last < end) {
         response_times.push(end);
     }
+
     let mut outage = Duration::ZERO;
     let mut baseline = Duration::ZERO;
     let mut previous_response_at = Duration::ZERO;

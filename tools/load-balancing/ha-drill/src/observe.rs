@@ -81,6 +81,7 @@ impl Observer {
             if is_last && (!self.register.has_unread_write() || stop.is_requested()) {
                 return tally;
             }
+
             let started_at = Instant::now();
             let operation = self.register.next_operation();
             let result = self.request(started_at + *options.deadline);
@@ -117,6 +118,7 @@ impl Observer {
                 Err(failure) => return Err(Error::unavailable(context, failure)),
             }
         }
+
         Ok(())
     }
 
@@ -125,6 +127,7 @@ impl Observer {
         let started_at = Instant::now();
         let deadline =
             || started_at + if stop.is_requested() { INTERRUPTED_CLEANUP_TIMEOUT } else { CLEANUP_TIMEOUT };
+
         loop {
             let request_deadline = deadline().min(Instant::now() + request_timeout);
             self.connection.close();
@@ -146,6 +149,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
     if options.deadline.is_zero() {
         return Err(Error::invalid("reading arguments", "--deadline must be above 0"));
     }
+
     let id = getrandom::u64().expect("the system has random numbers") >> 24;
     let source = options.cluster.source()?;
     let mut observers = Vec::new();
@@ -159,6 +163,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
             retry_after: RetryAfter::new(reuse == Reuse::Always),
         });
     }
+
     let applications = Application::prepare_all(&options.applications, *options.deadline)?;
     let stop = StopSignal::on_signals().unavailable("watching for signals")?;
     let prepared = observers.iter_mut().try_for_each(|observer| observer.prepare(*options.deadline));
@@ -187,11 +192,13 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
                 })
             })
             .collect();
+
         let command_status =
             options.command.split_first().map(|(program, args)| run_command(program, args, stop));
         if let Some(duration) = options.duration {
             stop.sleep(*duration);
         }
+
         let duration = clock.elapsed();
         is_over.store(true, Ordering::SeqCst);
         (command_status, duration, join_all(threads), join_all(application_threads))
@@ -208,6 +215,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
     for failure in failures {
         out.emit(failure)?;
     }
+
     let clients: Vec<_> = results.iter().map(|(tally, _)| tally.summary()).collect();
     let failed = clients.iter().map(|client| client.failed).sum();
     let applications: Vec<_> = application_tallies.iter().map(Tally::summary).collect();
@@ -217,6 +225,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         (command_status.is_some_and(|status| status != 0), "command-failed"),
         (results.iter().any(|(_, is_clean)| !is_clean), "not-cleaned"),
     ];
+
     let error = errors
         .into_iter()
         .find_map(|(has_occurred, code)| if has_occurred { Some(code.to_owned()) } else { None });
@@ -254,10 +263,12 @@ fn run_command(program: &str, args: &[String], stop: &StopSignal) -> u8 {
     while !stop.is_requested() && matches!(child.try_wait(), Ok(None)) {
         stop.sleep(POLL_INTERVAL);
     }
+
     // A terminal sends SIGINT to the command too.
     if matches!(child.try_wait(), Ok(None)) && stop.signal() != Some(Signal::SIGINT as i32) {
         let _ = kill(Pid::from_raw(child.id().cast_signed()), Signal::SIGTERM);
     }
+
     let code =
         child.wait().ok().and_then(|status| status.code().or(status.signal().map(|signal| 128 + signal)));
     code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)

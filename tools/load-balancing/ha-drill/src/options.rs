@@ -129,11 +129,13 @@ impl Options {
         if self.max_duplicate.is_some() && lab.nodes.is_empty() {
             return Err(usage_error("--max-duplicate needs nodes to ask: --via or --lab"));
         }
+
         let commands = self.commands(&lab)?;
         if lab.nodes.is_empty() && has_node_placeholder(&commands) {
             let message = format!("{} needs a node, and none is given", self.scenario.name());
             return Err(usage_error(message).hint("name the nodes: --via lb1='ssh lb1', or --lab"));
         }
+
         let nodes = lab.nodes.keys().map(|name| {
             let address_command = lab.expand(&lab.address, Some(name)).map_err(usage_error)?;
             Ok(Node { name: name.clone(), address_command })
@@ -148,10 +150,12 @@ impl Options {
             nodes,
             ready_command: lab.ready.clone(),
         };
+
         let cancellation = Cancellation {
             stop: StopSignal::on_signals().unavailable("watching for signals")?,
             deadline: Instant::now() + *self.timeout,
         };
+
         Ok(Drill {
             scenario: self.scenario.name(),
             commands,
@@ -177,8 +181,10 @@ impl Options {
             if record["record"] != "prediction" || record["case"] != self.scenario.name() {
                 continue;
             }
+
             let prediction: Prediction = serde_json::from_value(record)
                 .invalid(format!("reading {input}: prediction of {}", self.scenario.name()))?;
+
             // Skip predictions for other VIPs.
             if let Some(outcome) = &prediction.fate
                 && !has_address(&outcome.vips, self.target()?.addresses()[0].ip())
@@ -191,6 +197,7 @@ impl Options {
             }
             return Ok(Some(PredictedMs { min: prediction.min_ms, max: prediction.max_ms }));
         }
+
         cli::verbose(format!("{input} has no prediction for {}", self.scenario.name()));
         Ok(None)
     }
@@ -221,6 +228,7 @@ impl Options {
             .iter()
             .filter_map(|run| self.meets_objectives(run))
             .reduce(|all_met, is_met| all_met && is_met);
+
         DrillSummary {
             scenario: scenario.to_owned(),
             runs: u32::try_from(completed_runs.len()).unwrap_or(u32::MAX),
@@ -249,6 +257,7 @@ impl Options {
                 self.rate, self.deadline
             )));
         }
+
         Ok(pace)
     }
 
@@ -271,6 +280,7 @@ impl Options {
             None => Lab { address: ip_address(), ..Lab::default() },
         };
         lab.nodes.extend(self.via.iter().map(|via| (via.node.clone(), via.prefix.clone())));
+
         let mut errors = lab.validation_errors();
         let unknown_node = self.node.iter().filter(|node| !lab.nodes.contains_key(*node));
         errors.extend(unknown_node.map(|node| format!("--node {node}: no --via and no lab file names it")));
@@ -280,6 +290,7 @@ impl Options {
         if let Some(Argv(argv)) = &self.holder_cmd {
             lab.address.clone_from(argv);
         }
+
         if let Some(Argv(argv)) = &self.ready_cmd {
             lab.ready = Some(argv.clone());
         }
@@ -294,6 +305,7 @@ impl Options {
             let heal = argv(&self.heal);
             return Ok(Commands { prepare, inject, heal });
         }
+
         let commands =
             lab.scenarios.get(&self.scenario).cloned().or_else(|| self.scenario.systemd_commands());
         commands.ok_or_else(|| {

@@ -105,6 +105,7 @@ impl Drill {
             Err(_) if self.cancellation.is_cancelled() => return abort_before_fault(RunError::Interrupted),
             Err(reason) => return abort_before_fault(RunError::NotSettled(reason)),
         };
+
         let commands = match self.expand_commands(holders.as_deref()) {
             Ok(commands) => commands,
             Err(reason) => return abort_before_fault(RunError::NotSettled(reason)),
@@ -113,11 +114,13 @@ impl Drill {
             Ok(guard) => guard,
             Err(reason) => return abort_before_fault(RunError::NotSettled(format!("no guard: {reason}"))),
         };
+
         let measurement = self.measure(&commands, holders);
         let repair = self.heal(commands.heal.as_deref());
         if let Some(guard) = guard {
             guard.dismiss();
         }
+
         let measurement = measurement
             .map(|measurement| self.build_record(run_number, commands.node, repair.is_ok(), measurement));
         RunOutcome { measurement, repair }
@@ -157,6 +160,7 @@ impl Drill {
             Duration::from_secs(2),
         )
         .map_err(|error| RunError::NotSettled(format!("opening long-lived connections: {error}")))?;
+
         let stress = CpuStress::start(self.stress_threads);
         let watcher = HolderWatcher::start(&self.health.nodes, self.health.vip, self.holder_poll_interval);
         let load = LoadGenerator::start(&target, &self.load_config)
@@ -168,10 +172,12 @@ impl Drill {
             Some(inject) if !is_cancelled => run_command(inject),
             _ => Ok(()),
         };
+
         let inject_duration = fault_at.elapsed();
         if inject_result.is_ok() {
             is_cancelled |= self.cancellation.sleep_until(started_at + self.duration);
         }
+
         let samples = load.finish();
         let observations = watcher.finish();
         let long_lived = if self.long_lived_connections > 0 {
@@ -179,14 +185,17 @@ impl Drill {
         } else {
             None
         };
+
         drop(stress);
         inject_result.map_err(RunError::NotInjected)?;
         if is_cancelled {
             return Err(RunError::Interrupted);
         }
+
         let holders_after = self.health.holders();
         let [holder_before, holder_after] = [&holders_before, &holders_after]
             .map(|holders| sole_holder_index(&self.health.nodes, holders.as_deref()));
+
         Ok(Measurement {
             samples,
             fault_at: fault_at.saturating_duration_since(started_at),
@@ -219,6 +228,7 @@ impl Drill {
         while let Some(Err(error)) = heal.map(run_command) {
             retry.wait(Some(REPAIR_RETRY_DELAY)).map_err(|_| error)?;
         }
+
         let health = self.health.wait_until_healthy(self.settle_timeout, || self.cancellation.is_cancelled());
         // After a cancellation, still check that the repair worked, but with a short timeout.
         health
@@ -274,6 +284,7 @@ fn summarize_connections(connections: &[ConnectionOutcome], fault_at: Instant) -
         ConnectionOutcome::Closed(at) => Some(at.saturating_duration_since(fault_at)),
         ConnectionOutcome::Alive | ConnectionOutcome::Hung => None,
     });
+
     LongLivedConnections {
         alive: count_connections(|state| *state == ConnectionOutcome::Alive),
         reset: count_connections(|state| matches!(state, ConnectionOutcome::Closed(_))),

@@ -66,6 +66,7 @@ impl Scenario {
             Some(args.map(str::to_owned).collect())
         };
         let commands = |inject, heal| Commands { prepare: None, inject, heal };
+
         Some(match self {
             Self::None => Commands::default(),
             Self::KeepalivedStopped => commands(systemctl("stop keepalived"), systemctl("start keepalived")),

@@ -48,6 +48,7 @@ impl Hook {
         let output = output.map_err(|error| error.to_string())?;
         let stderr = String::from_utf8_lossy(&output.stderr);
         let stderr = stderr.lines().next().map_or_default(|line| format!(": {line}"));
+
         match output.exit {
             ProcessExit::Code(0) => Ok(()),
             ProcessExit::Code(code) => Err(format!("{program}: status {code}{stderr}")),

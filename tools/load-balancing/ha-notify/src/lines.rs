@@ -101,6 +101,7 @@ impl LineReader {
             if !self.wait_readable(stop, deadline)? {
                 return Ok(ReadOutcome::Interrupted);
             }
+
             let mut bytes = [0; 4096];
             match self.source.file().read(&mut bytes) {
                 Ok(0) => self.is_eof = true,
@@ -128,10 +129,12 @@ impl LineReader {
             } else {
                 fds.push(PollFd::new(stop.as_fd(), PollFlags::POLLIN));
             }
+
             match poll(&mut fds, timeout) {
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(errno) => return Err(errno.into()),
             }
+
             // Pending data takes precedence over a signal.
             if fds[0].any() == Some(true) {
                 return Ok(true);

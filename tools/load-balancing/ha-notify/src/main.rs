@@ -130,6 +130,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         _ => processor.process_stream(args, out),
     };
+
     processor.report_counts(&args.metrics)?;
     process_result?;
     processor.output_error.take().map_or(Ok(()), Err)?;

@@ -56,10 +56,12 @@ impl EventProcessor {
         let mut saved_instances = states.entries.iter().filter(|entry| entry.scope == VrrpScope::Instance);
         let last_state =
             saved_instances.find(|entry| !state::is_terminal(entry.state)).map(|entry| entry.state);
+
         let reject_file = args.reject.as_ref().map(|path| {
             let open_result = OpenOptions::new().create(true).append(true).open(path);
             open_result.context(format!("writing {}", path.display()))
         });
+
         Ok(Self {
             states,
             state_file,
@@ -88,6 +90,7 @@ impl EventProcessor {
             None => (LineReader::stdin()?, "standard input".to_owned()),
         };
         let mut deadline = None;
+
         loop {
             if stop.is_requested() && deadline.is_none() {
                 deadline = Some(Instant::now() + STOP_GRACE_PERIOD);
@@ -97,6 +100,7 @@ impl EventProcessor {
                 // Buffered lines cannot be read a second time, so run their hooks before exiting.
                 deadline = Some(Instant::now());
             }
+
             match lines.next_line(&stop, deadline).context(format!("reading {source_name}"))? {
                 ReadOutcome::Line(line) => {
                     let state = self.process_line(&line, &source_name, out)?;
@@ -158,6 +162,7 @@ impl EventProcessor {
         if !self.hooks.iter().any(|hook| hook.matches(&event)) {
             return Ok(());
         }
+
         let hooks_lock = self.state_file.take().map(|(path, state_lock)| {
             drop(state_lock);
             Lock::acquire_blocking(&with_suffix(&path, ".hooks.lock"))
@@ -194,6 +199,7 @@ impl EventProcessor {
             files::replace_with(path, &content, &Attributes::mode(0o644), Durability::ProcessCrash)
                 .context(context)?;
         }
+
         Ok(())
     }
 
@@ -223,6 +229,7 @@ impl EventProcessor {
         } else {
             cli::verbose(counts);
         }
+
         #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in floats")]
         let counts = [
             ("ha_notify_lines_total", "Lines read.", self.lines_read as f64),

@@ -50,6 +50,7 @@ pub(crate) fn apply_event(
         entry
             .transitions
             .retain(|timestamp| timestamp_age(timestamp, now).is_some_and(|age| age <= HISTORY_RETENTION));
+
         if from != new_state {
             let excess_transitions = (entry.transitions.len() + 1).saturating_sub(MAX_TRANSITIONS);
             entry.transitions.drain(..excess_transitions);
@@ -57,6 +58,7 @@ pub(crate) fn apply_event(
             entry.since.clone_from(&time);
             entry.state = new_state;
         }
+
         entry.priority = event.priority;
         let is_recent =
             |timestamp: &&String| timestamp_age(timestamp, now).is_some_and(|age| age <= flap.window);
@@ -72,6 +74,7 @@ pub(crate) fn apply_event(
         });
         (None, false)
     };
+
     VrrpEvent {
         time,
         scope: event.scope,

@@ -73,10 +73,12 @@ impl Debouncer {
             self.newest_round_at = self.newest_round_at.max(Some(observation.started_at));
             return self.set_verdict(observation.is_healthy);
         }
+
         // Ignore a round that finishes after a newer one: its result is stale.
         if self.newest_round_at.is_some_and(|newest| observation.started_at < newest) {
             return Decision::Unchanged;
         }
+
         let was_starved = observation.overrun.is_some_and(|overrun| {
             overrun > self.max_delay
                 || self.starved_at.is_some_and(|starved_at| starved_at >= observation.started_at)
@@ -85,12 +87,14 @@ impl Debouncer {
             self.starved_retries += 1;
             return Decision::Retry;
         }
+
         self.starved_retries = if was_starved { self.starved_retries } else { 0 };
         self.newest_round_at = Some(observation.started_at);
         if self.verdict == Some(observation.is_healthy) {
             self.contrary_rounds = 0;
             return Decision::Unchanged;
         }
+
         self.contrary_rounds += 1;
         let threshold = match self.verdict {
             None => 1,
@@ -179,6 +183,7 @@ mod tests {
             Decision::Unchanged,
             "this round was not starved"
         );
+
         let decisions: Vec<_> =
             (0..12).map(|n| debouncer.observe(timed_out(start + (300 + n) * MS, 40 * MS))).collect();
         assert!(decisions.contains(&Decision::Change(false)), "{decisions:?}");

@@ -232,6 +232,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     if let Some(file) = &args.track_file {
         return watch::run(args, checker, file, out);
     }
+
     let round_result = checker.run_round(deadline)?;
     if let Some(limit) = args.cert_warn {
         warn_about_expiring_certs(&round_result.verdict, *limit);

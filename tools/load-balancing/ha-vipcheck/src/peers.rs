@@ -41,6 +41,7 @@ impl PeerCheck {
             let check = Arc::clone(&check);
             thread::Builder::new().spawn(move || check.watch()).unavailable("starting a thread")?;
         }
+
         Ok(check)
     }
 

@@ -41,6 +41,7 @@ impl ProcessTracker {
         for pid in parse_pids(&String::from_utf8_lossy(&pidfile_bytes)) {
             self.track(pid, true);
         }
+
         // Track the workers too: a worker's exit is visible long before the master reacts to it.
         let masters: Vec<_> = self
             .tracked_processes
@@ -54,6 +55,7 @@ impl ProcessTracker {
                 self.track(child, false);
             }
         }
+
         any_exited
     }
 
@@ -100,6 +102,7 @@ mod tests {
         let mut sleepers: Vec<_> = (0..2).map(|_| Command::new("sleep").arg("60").spawn().unwrap()).collect();
         fs::write(&file, sleepers.iter().map(|child| format!("{}\n", child.id())).collect::<String>())
             .unwrap();
+
         let mut processes = ProcessTracker::new(&file);
         assert_eq!(processes.fds().count(), 2);
         for (n, sleeper) in sleepers.iter_mut().enumerate() {
@@ -125,6 +128,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("pid");
         fs::write(&file, std::process::id().to_string()).unwrap();
+
         let mut worker = Command::new("sleep").arg("60").spawn().unwrap();
         // /proc lists children under the thread that spawned them. The tracker reads only the main thread's
         // list, and tests run on other threads.

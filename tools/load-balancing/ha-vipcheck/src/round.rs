@@ -57,6 +57,7 @@ impl Checker {
         let mut checks = Vec::new();
         let maintenance = self.maintenance_file.as_ref().map(|file| check_maintenance(file));
         let is_conclusive = maintenance.as_ref().is_some_and(|check| !check.ok);
+
         checks.extend(maintenance);
         checks.extend(self.pidfile.as_ref().map(|file| {
             let started_at = Instant::now();
@@ -66,6 +67,7 @@ impl Checker {
         checks.extend(
             self.track_age.as_ref().map(|(file, max_age)| track::check_freshness(file, *max_age, deadline)),
         );
+
         let haproxy = self.haproxy.as_ref().map(|haproxy| haproxy.run(deadline));
         // Before the URLs, since a silent API server uses up the time limit.
         let may_need_fallback = !self.urls.is_empty() || haproxy.as_ref().is_some_and(|check| !check.ok);
@@ -77,6 +79,7 @@ impl Checker {
             let reason = local_failure.check.error_text.clone().unwrap_or_default();
             return Err(cli::Error::unavailable(format!("asking {url}"), reason));
         }
+
         let mut failure = verdict::first_failure(
             &checks,
             haproxy.as_ref(),
@@ -87,6 +90,7 @@ impl Checker {
         let is_degraded = failure.is_some()
             && fallback.as_ref().is_some_and(|check| check.ok)
             && verdict::first_failure(&checks, haproxy.as_ref(), &[], false, ApiDownPolicy::Ok).is_none();
+
         checks.extend(haproxy);
         checks.extend(url_results.into_iter().map(|result| result.check));
         checks.extend(fallback);
@@ -98,6 +102,7 @@ impl Checker {
         } else if is_degraded {
             failure = None;
         }
+
         let timed_out = checks.iter().any(|check| check.error.as_deref() == Some("timeout"));
         let verdict = VipCheck {
             time: cli::rfc3339(SystemTime::now()).to_string(),

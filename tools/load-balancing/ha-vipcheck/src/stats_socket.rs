@@ -34,12 +34,14 @@ impl HaproxyCheck {
                 return mark_failed(check, Some(phase), error.as_str(), Some(error.to_string()));
             }
         };
+
         let serving_count = servers.iter().filter(|server| server.status.accepts_sessions()).count();
         let servers_up = u32::try_from(serving_count).unwrap_or(u32::MAX);
         let check = Check { servers_up: Some(servers_up), phase: Some("servers".to_owned()), ..check };
         if servers_up >= self.min_up {
             return check;
         }
+
         let message = format!("{servers_up} of {} servers are up, {} must be", servers.len(), self.min_up);
         mark_failed(check, Some("servers"), "too-few", Some(message))
     }

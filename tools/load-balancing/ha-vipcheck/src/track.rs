@@ -78,6 +78,7 @@ pub(crate) fn check_freshness(path: &Path, max_age: Duration, deadline: Instant)
         if is_recent(initial_mtime, SystemTime::now(), max_age) {
             return Ok(());
         }
+
         // The system clock may have stepped. Any change of the modification time proves that the writer is
         // alive.
         let recheck_deadline = deadline.min(started_at + STALE_RECHECK_TIMEOUT);
@@ -89,6 +90,7 @@ pub(crate) fn check_freshness(path: &Path, max_age: Duration, deadline: Instant)
         }
         Err("stale")
     });
+
     let check = passed_check("track-file", started_at);
     match verdict {
         Ok(()) => check,
@@ -127,11 +129,13 @@ mod tests {
         let path = dir.path().join("t");
         let track_file = TrackFile::new(&path);
         track_file.heartbeat(true).unwrap();
+
         for damage in ["", "garbage", "1\n"] {
             fs::write(&path, damage).unwrap();
             track_file.heartbeat(true).unwrap();
             assert_eq!(track_file.read_verdict(), Some(true));
         }
+
         fs::remove_file(&path).unwrap();
         track_file.heartbeat(false).unwrap();
         assert_eq!(track_file.read_verdict(), Some(false));
@@ -176,6 +180,7 @@ mod tests {
                 check_freshness(&path, Duration::from_secs(3), deadline()).error.as_deref(),
                 Some("stale")
             );
+
             let writer = thread::spawn({
                 let path = path.clone();
                 move || {

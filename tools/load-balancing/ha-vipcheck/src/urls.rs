@@ -46,6 +46,7 @@ impl UrlChecker {
             }
             None => Trust::Insecure,
         };
+
         let build_url = |name: String, text: String| {
             let target = Target::new(&text, &trust, args.server_name.as_deref(), deadline);
             // A single check makes a full TLS handshake like a new client; `--watch` may resume its session.
@@ -56,6 +57,7 @@ impl UrlChecker {
                 url_text: text,
             })
         };
+
         let check_name = |n: usize| if n == 0 { "local".to_owned() } else { format!("url-{}", n + 1) };
         let named_urls: cli::Result<Vec<_>> =
             urls.iter().enumerate().map(|(n, text)| build_url(check_name(n), text.clone())).collect();
@@ -81,6 +83,7 @@ impl UrlChecker {
             evaluate_reply(&url.name, &url.url_text, &reply, &self.expected_statuses, SystemTime::now())
         };
         let Some((first_url, other_urls)) = urls.split_first() else { return Vec::new() };
+
         thread::scope(|scope| {
             let other_urls: Vec<_> = other_urls.iter().map(|url| scope.spawn(|| check_url(url))).collect();
             let mut results = vec![check_url(first_url)];
@@ -107,6 +110,7 @@ fn evaluate_reply(
         cert_days_left: reply.not_after.map(|end| days_until(end, now)),
         ..Check::default()
     };
+
     let phase = Some(reply.phase.as_str());
     let check = match &reply.error {
         Some(failure) => mark_failed(check, phase, failure.cause.as_str(), Some(failure.message.clone())),

@@ -29,9 +29,11 @@ pub(crate) fn first_failure(
             !(check.ok || is_tolerated)
         })
     });
+
     if failed_check.is_some() {
         return failed_check.map(failure_reason);
     }
+
     let is_failure = |result: &&UrlResult| {
         !(result.check.ok || tolerate_api_down && is_backend_failure(result, haproxy.is_some()))
     };
@@ -109,12 +111,14 @@ mod tests {
             let urls = [url("local", phase, Some(cause))];
             assert_eq!(reason(&urls, false, ApiDownPolicy::Ok).is_none(), is_tolerated, "{phase} {cause:?}");
         }
+
         let responsive_haproxy = check("haproxy", "servers", Some("too-few"));
         let timed_out_urls = [url("local", "tls", Some(Cause::Timeout))];
         assert_eq!(
             first_failure(&[], Some(&responsive_haproxy), &timed_out_urls, false, ApiDownPolicy::Ok),
             None
         );
+
         let dead_haproxy = check("haproxy", "connect", Some("missing"));
         assert_eq!(
             first_failure(&[], Some(&dead_haproxy), &[], false, ApiDownPolicy::Ok).unwrap().reason,

@@ -57,13 +57,16 @@ pub(crate) fn run(args: &Args, checker: Checker, file: &Path, out: &mut cli::Out
     if args.interval.is_zero() {
         return Err(cli::Error::invalid("reading arguments", "--interval must be longer than 0"));
     }
+
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let (wake_reader, wake_writer) = UnixStream::pair().unavailable("making a pipe")?;
     for socket in [&wake_reader, &wake_writer] {
         socket.set_nonblocking(true).unavailable("making a pipe")?;
     }
+
     let track_file = TrackFile::new(file);
     let previous_verdict = track_file.read_verdict();
+
     // Write once at startup, so that an unwritable file is found before a failover depends on it.
     track_file.write(previous_verdict.unwrap_or(false)).unavailable("writing the track file")?;
     let (result_sender, results) = channel();
@@ -85,10 +88,12 @@ pub(crate) fn run(args: &Args, checker: Checker, file: &Path, out: &mut cli::Out
         rounds_in_flight: 0,
         counts: Counts::default(),
     };
+
     watcher.run_until_stopped(&stop, &wake_reader, &results, out);
     if args.on_exit == OnExit::Fail {
         watcher.track_file.write(false).unavailable("writing the track file")?;
     }
+
     watcher.report_counts()?;
     Ok(Answer::Yes)
 }
@@ -104,6 +109,7 @@ impl Watcher<'_> {
         let mut next_round_at = Instant::now();
         // An extra round runs after an inconclusive failure or a process exit.
         let mut retry_at: Option<Instant> = None;
+
         // Another runs halfway to the next regular round if a result is still pending.
         let mut halfway_at: Option<Instant> = None;
         while !stop.is_requested() {
@@ -112,6 +118,7 @@ impl Watcher<'_> {
                 wake_reader,
                 retry_at.into_iter().chain(halfway_at).fold(next_round_at, Instant::min),
             );
+
             let now = Instant::now();
             if any_exited
                 || now >= self.processes_refreshed_at + PROCESS_REFRESH_INTERVAL
@@ -120,6 +127,7 @@ impl Watcher<'_> {
                 retry_at = self.refresh_processes(any_exited, now, out).then_some(now).or(retry_at);
             }
             while wake_reader.read(&mut [0; 64]).is_ok_and(|read| read > 0) {}
+
             if now >= next_round_at {
                 // Record the delay first, because it decides whether the timeouts below count.
                 self.debouncer.record_wakeup(now, now - next_round_at);
@@ -129,12 +137,14 @@ impl Watcher<'_> {
                     retry_at = Some(Instant::now() + RETRY_DELAY);
                 }
             }
+
             halfway_at = if self.rounds_in_flight > 0 { halfway_at } else { None };
             for due_at in [&mut retry_at, &mut halfway_at] {
                 if due_at.take_if(|due_at| now >= *due_at).is_some() {
                     self.start_round();
                 }
             }
+
             if now >= next_round_at {
                 self.start_round();
                 halfway_at = if self.debouncer.verdict() == Some(true) {
@@ -158,6 +168,7 @@ impl Watcher<'_> {
         ];
         let pidfds = self.processes.iter().flat_map(ProcessTracker::fds);
         fds.extend(pidfds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
+
         let remaining_time = until.saturating_duration_since(Instant::now());
         // Round up to avoid busy-looping through the last millisecond.
         let timeout_ms = if remaining_time.is_zero() { 0 } else { remaining_time.as_millis() + 1 };
@@ -190,6 +201,7 @@ impl Watcher<'_> {
         if self.rounds_in_flight >= MAX_ROUNDS_IN_FLIGHT || self.all_processes_exited() {
             return;
         }
+
         let checker = Arc::clone(&self.checker);
         let result_sender = self.result_sender.clone();
         let timeout = *self.args.timeout;
@@ -219,12 +231,14 @@ impl Watcher<'_> {
                 }
             }
         };
+
         let is_process_exit = is_conclusive && verdict.checks.iter().any(|check| check.name == "process");
         if !is_process_exit {
             self.rounds_in_flight = self.rounds_in_flight.saturating_sub(1);
             self.counts.rounds += 1;
             self.counts.failed_rounds += u64::from(!verdict.ok);
         }
+
         let observation = Observation { is_healthy: verdict.ok, started_at, overrun, is_conclusive };
         let ok = verdict.ok;
         let reason = verdict.reason.clone();
@@ -243,6 +257,7 @@ impl Watcher<'_> {
                 }
             }
         }
+
         // The connection failed while the verdict is still healthy: confirm it without waiting for the
         // interval.
         let connect_failed =
@@ -277,6 +292,7 @@ impl Watcher<'_> {
         cli::verbose(format!(
             "{rounds} rounds, {failed_rounds} failed, {starved_rounds} of them while kept from running, {verdict_changes} changes"
         ));
+
         #[expect(clippy::cast_precision_loss, reason = "Prometheus values are floats")]
         self.args.metrics.write(&[
             ("bareplane_vipcheck_rounds_total", "Rounds of checks made", rounds as f64),

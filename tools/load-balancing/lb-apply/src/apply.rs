@@ -25,12 +25,14 @@ pub(crate) fn run(args: &ApplyArgs, stop: &StopSignal, out: &mut Out) -> cli::Re
         }
         return job.steps.out.emit_findings(other_node_findings);
     }
+
     let stale_findings = rendered::find_stale_files(&job.tree, &mut file_set, args.input.prune)?;
     file_set.files.extend(args.input.settings(&args.location));
     let plan = job.tree.plan(&file_set.files).context("comparing")?;
     if install(&mut job, args, &file_set, &plan, &recovered_changes)? == Answer::No {
         return Ok(Answer::No);
     }
+
     job.pending_reload.set(false);
     plan_apply::report_remaining(plan.changes().count(), &stale_findings, job.steps.out)
 }
@@ -46,6 +48,7 @@ fn install(
     let outdated_paths: Vec<PathBuf> = all_paths
         .filter(|path| job.pending_reload.is_set() || job.service.is_outdated(&job.tree, path))
         .collect();
+
     if job.pending_reload.is_set() && !job.service.can_reload() {
         cli::warn_with_hint(
             "an earlier run restored files without a reload",
@@ -55,6 +58,7 @@ fn install(
     if plan.is_empty() && recovered.is_empty() && outdated_paths.is_empty() {
         return Ok(Answer::Yes);
     }
+
     job.steps.done("lock")?;
     let mut paths: Vec<PathBuf> = plan.contents().map(|(path, _)| path.to_owned()).collect();
     paths.extend(outdated_paths);
@@ -63,6 +67,7 @@ fn install(
         paths.extend(rollback.paths.iter().cloned());
         job.steps.done("recover")?;
     }
+
     if job.service.needs_reload(&paths) {
         let reachability = job.service.check_reachable(&paths);
         if reachability.is_err() {
@@ -71,15 +76,18 @@ fn install(
         reachability?;
         job.steps.done("reach")?;
     }
+
     if plan.is_empty() {
         // The files are current, but an interrupted run may have left the daemons with an older
         // configuration.
         return job.reload_and_verify(&paths).map(Answer::from);
     }
+
     stage_and_validate(job, plan)?;
     if job.stop.is_requested() {
         return Err(Error::unavailable("applying", "stopped by a signal; nothing was changed"));
     }
+
     let id = job.writer.begin(plan).context("writing the journal")?;
     match install_and_verify(job, args, id, plan, &paths) {
         Ok(true) => Ok(Answer::Yes),
@@ -106,6 +114,7 @@ fn stage_and_validate(job: &mut Job, plan: &Plan) -> cli::Result<()> {
             staged_configs.push((daemon, path, staged_path));
         }
     }
+
     job.steps.done("stage")?;
     let mut errors: Vec<String> = Vec::new();
     for (daemon, path, staged_path) in &staged_configs {
@@ -130,6 +139,7 @@ fn stage_and_validate(job: &mut Job, plan: &Plan) -> cli::Result<()> {
             }
         }
     }
+
     let _ = std::fs::remove_dir_all(&scratch_dir);
     if !errors.is_empty() {
         job.steps.failed("validate", "validate")?;
@@ -141,6 +151,7 @@ fn stage_and_validate(job: &mut Job, plan: &Plan) -> cli::Result<()> {
             error
         });
     }
+
     job.steps.done("validate")?;
     job.steps.done("diff")
 }
@@ -164,18 +175,22 @@ fn install_and_verify(
         guard::start(id, timeout, args, &job.writer)?;
         job.steps.done("guard")?;
     }
+
     let install_result = job.writer.install(id, plan);
     if install_result.is_err() {
         job.steps.failed("install", "install")?;
     }
+
     install_result.context("installing")?;
     for change in plan.changes() {
         job.steps.out.emit(change)?;
     }
+
     job.steps.done("install")?;
     if !job.reload_and_verify(paths)? {
         return Ok(false);
     }
+
     match args.confirm_within {
         Some(_) => job.writer.mark_unconfirmed(id),
         None => job.writer.commit(id, args.keep),

@@ -45,6 +45,7 @@ pub(crate) fn start(
         .stderr(log)
         .spawn()
         .context(context)?;
+
     let deadline = Instant::now() + STARTUP_TIMEOUT;
     while !fs::read_to_string(&path).is_ok_and(|log| has_started(&log)) {
         if child.try_wait().context(context)?.is_some() || Instant::now() > deadline {
@@ -77,6 +78,7 @@ pub(crate) fn watch(
     let tree = location.tree("localhost")?;
     let _guard_lock = tree.guard(id).context("guarding")?;
     StepReporter::new(out).done("guard")?;
+
     let inhibitor = ShutdownInhibitor::acquire();
     let mut window = ConfirmationWindow { timeout, deadline: Instant::now() + timeout, is_verified: false };
     let pending_state = || {
@@ -85,6 +87,7 @@ pub(crate) fn watch(
             state.filter(|state| matches!(state, JournalState::Prepared | JournalState::Unconfirmed)),
         )
     };
+
     let writer = loop {
         stop.sleep(POLL_INTERVAL);
         let Some(state) = pending_state()? else { return Ok(Answer::Yes) };
@@ -99,11 +102,13 @@ pub(crate) fn watch(
             break writer;
         }
     };
+
     if stop.is_requested() {
         cli::warn(format!("stopped by a signal before change {id} was confirmed"));
     } else {
         cli::warn(format!("change {id} was not confirmed within {}", cli::Duration::from(timeout)));
     }
+
     let pending_reload = PendingReload::new(&tree, location)?;
     Job { tree, writer, service, stop, steps: StepReporter::new(out), pending_reload, _inhibitor: inhibitor }
         .roll_back(id)

@@ -26,6 +26,7 @@ pub(crate) fn read_file_set(input: &Input, node: Option<&str>) -> cli::Result<Fi
             records.push(serde_json::from_value::<FileRecord>(record).invalid(&context)?);
         }
     }
+
     let errors: Vec<_> = records
         .iter()
         .filter_map(|file| validation_error(file).map(|reason| format!("{}: {reason}", file.path)))
@@ -44,6 +45,7 @@ fn select_node_files(records: &[FileRecord], node: Option<&str>) -> Result<FileS
         let hint = "choose one with --node NAME".to_owned();
         return Err((format!("files of several nodes: {node_names}"), hint));
     }
+
     let is_for_node =
         |file: &&FileRecord| node.is_none() || file.node.is_none() || file.node.as_deref() == node;
     let mode = |file: &FileRecord| u32::from_str_radix(&file.mode, 8).unwrap_or(0o600);
@@ -52,11 +54,13 @@ fn select_node_files(records: &[FileRecord], node: Option<&str>) -> Result<FileS
         .filter(is_for_node)
         .map(|file| DesiredEntry::file(&file.path, file.content.as_str(), mode(file)))
         .collect();
+
     let header = |file: &FileRecord| {
         Some((file.path.clone(), crate::rendered::header_node(&file.content)?.to_owned()))
     };
     let rendered_for = records.iter().filter(is_for_node).filter_map(header).collect();
     let node = node.or(nodes.first().copied()).unwrap_or("localhost").to_owned();
+
     match (files.is_empty(), nodes.is_empty()) {
         (false, _) => Ok(FileSet { node, files, rendered_for }),
         (true, true) => Err(("no file records".to_owned(), "`lb-render --json` prints them".to_owned())),
@@ -76,6 +80,7 @@ fn validation_error(file: &FileRecord) -> Option<String> {
         Ok(mode) if mode <= 0o7777 => {}
         _ => return Some(format!("mode `{}` is not octal, such as 0644", file.mode)),
     }
+
     let sha256 = files::sha256_hex(file.content.as_bytes());
     if sha256 == file.sha256 {
         return None;

@@ -48,6 +48,7 @@ impl<'a> Job<'a> {
         let mut steps = StepReporter::new(out);
         let writer = lock(&tree, location, &mut steps)?;
         let pending_reload = PendingReload::new(&tree, location)?;
+
         Ok(Self {
             tree,
             writer,
@@ -71,6 +72,7 @@ impl<'a> Job<'a> {
         if self.tree.unfinished_change_id().is_ok_and(|id| id.is_some()) {
             self.mark_reload_pending();
         }
+
         let recover_result = self.writer.recover();
         if recover_result.as_ref().is_ok_and(|rollbacks| !rollbacks.is_empty()) {
             self.mark_reload_pending();
@@ -110,6 +112,7 @@ impl<'a> Job<'a> {
             let errors = self.service.verify(&mut deadline);
             return self.report_step("verify", "verifying", &errors);
         }
+
         Ok(true)
     }
 
@@ -139,12 +142,14 @@ impl<'a> Job<'a> {
                 errors.extend(self.service.verify(&mut deadline));
             }
         }
+
         if let Ok(rollback) = &rollback {
             self.report_rollback(rollback)?;
         }
         for error in &errors {
             cli::warn(format!("rolling back: {error}"));
         }
+
         let is_restored = errors.is_empty() && rollback.is_ok_and(|rollback| rollback.conflicts.is_empty());
         self.steps.report(
             "rollback",

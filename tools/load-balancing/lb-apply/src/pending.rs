@@ -39,6 +39,7 @@ impl PendingReload {
         if is_pending == self.is_set() {
             return;
         }
+
         let marker_result = if is_pending {
             files::replace(&self.0, b"", &Attributes::mode(0o600))
         } else {
@@ -56,6 +57,7 @@ pub(crate) fn findings(tree: &FileTree, location: &LocationArgs) -> cli::Result<
     if PendingReload::new(tree, location)?.is_set() {
         findings.push(UNFINISHED_CHANGE.pass_if(tree.target(), false));
     }
+
     let context = "reading the journals";
     // There may be no journals, and an unprivileged plan cannot list them.
     let entries =

@@ -67,6 +67,7 @@ pub(crate) fn other_node_findings(tree: &FileTree, file_set: &FileSet) -> cli::R
             findings.push(finding);
         }
     }
+
     Ok(findings)
 }
 
@@ -92,6 +93,7 @@ pub(crate) fn find_stale_files(
             file_set.files.push(DesiredEntry::absent(path));
             continue;
         }
+
         let mut finding = STALE_FILE_RULE.pass_if(&file_set.node, false);
         finding.fix(
             match path.split("/systemd/system/").nth(1).and_then(|unit| unit.split_once(".service")) {
@@ -102,5 +104,6 @@ pub(crate) fn find_stale_files(
         finding.file(path);
         findings.push(finding);
     }
+
     Ok(findings)
 }

@@ -72,8 +72,10 @@ impl LiveSettings for Policy {
         if value.is_none() {
             return run(Command::new("semodule").args(["-r", MODULE]));
         }
+
         let failure = |error| SettingError::unavailable(format!("staging the SELinux module: {error}"));
         let directory = tempfile::tempdir().map_err(failure)?;
+
         // semodule names a module after its file.
         let file = directory.path().join(format!("{MODULE}.cil"));
         std::fs::write(&file, MODULE_SOURCE).map_err(failure)?;

@@ -69,6 +69,7 @@ impl Service {
         add_option("--keepalived-pid", self.keepalived_pid.clone().map(Into::into));
         add_option("--verify-url", self.verify_url.clone().map(Into::into));
         add_option("--cacert", self.cacert.clone().map(Into::into));
+
         add_option("--min-up", self.min_up.map(|count| count.to_string().into()));
         for vip in &self.vip {
             add_option("--vip", Some(vip.to_string().into()));
@@ -185,6 +186,7 @@ impl Service {
                 Err(error) => errors.push(format!("{}: {error}", socket.display())),
             }
         }
+
         if let (Some(target), Some(url)) = (url, &self.verify_url) {
             let reply = target.get(deadline());
             if !reply.is_success(&[200]) {
@@ -193,6 +195,7 @@ impl Service {
                 errors.push(format!("{url}: {}", reason.or(status).unwrap_or_default()));
             }
         }
+
         for vip in &self.vip {
             match count_holders(*vip) {
                 Ok(1) => {}
@@ -205,6 +208,7 @@ impl Service {
         {
             errors.push("keepalived is not running".to_owned());
         }
+
         errors
     }
 }
@@ -224,6 +228,7 @@ fn reload_haproxy(socket: &Path, step_deadline: &mut StepDeadline) -> Result<(),
     let master = Socket::new(socket);
     let deadline = Instant::now() + step_deadline.remaining();
     thread::spawn(move || sender.send(master.reload(deadline)));
+
     loop {
         match receiver.try_recv() {
             Ok(reloaded) => return reloaded.map_err(|error| error.to_string()),
@@ -243,6 +248,7 @@ fn count_servers_up(
 ) -> Result<BTreeMap<String, usize>, balancer::haproxy::Error> {
     let master = Socket::new(socket);
     let backends = master.execute("@1 show stat -1 2 -1 typed", deadline)?;
+
     // A line such as `B.3.0.0.pxname.1:KNS:str:web` has the ID. A name could be a frontend's as well.
     let id_unless_listener = |line: &str| {
         let name = line.split_once(".pxname.")?.1.splitn(4, ':').nth(3)?;
@@ -252,11 +258,13 @@ fn count_servers_up(
             .ok()
             .filter(|_| !name.starts_with(balancer::haproxy::LISTENER_BACKEND_PREFIX))
     };
+
     let mut servers = Vec::new();
     for id in backends.lines().filter_map(id_unless_listener) {
         let response = master.execute(&format!("@1 show stat {id} 4 -1 typed"), deadline)?;
         servers.extend(balancer::haproxy::parse_servers(&response)?);
     }
+
     let mut up_by_backend = BTreeMap::new();
     for server in servers {
         let has_passed_check = server.check.is_some_and(|check| check.ends_with("OK"));
@@ -267,6 +275,7 @@ fn count_servers_up(
         };
         *up_by_backend.entry(server.backend).or_default() += usize::from(is_available);
     }
+
     Ok(up_by_backend)
 }
 
@@ -278,6 +287,7 @@ fn reload_keepalived(tree: &FileTree, pid_file: &Path, config: &Path) -> Result<
         ValidationError::Rejected(reasons) => format!("not asked to reload: {}", reasons.join("; ")),
         ValidationError::CannotRun(error) => error.to_string(),
     })?;
+
     let running_daemon =
         balancer::keepalived::Daemon::from_pid_file(pid_file).map_err(|error| error.to_string())?;
     let daemon = running_daemon.ok_or("it is not running")?;

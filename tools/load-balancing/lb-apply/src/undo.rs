@@ -20,9 +20,11 @@ pub(crate) fn run(
     let tree = if node.is_some() { tree.explicit_target() } else { tree };
     let mut job = Job::open(tree, location, service, stop, out)?;
     let was_pending = job.pending_reload.is_set();
+
     // An unconfirmed change can be undone before its confirmation window ends.
     let unconfirmed_id = job.writer.unconfirmed_change_id().context("reading the journals")?;
     let unconfirmed_id = unconfirmed_id.filter(|unconfirmed_id| id.is_none_or(|id| id == *unconfirmed_id));
+
     // Recover from a killed run first: its partial change is not the one to undo.
     let recovered_changes = if unconfirmed_id.is_none() { job.recover()? } else { Vec::new() };
     let mut paths = Vec::new();
@@ -31,6 +33,7 @@ pub(crate) fn run(
         job.steps.done("recover")?;
         paths.extend(rollback.paths);
     }
+
     job.mark_reload_pending();
     let undo_result = match unconfirmed_id {
         Some(unconfirmed_id) => job.writer.roll_back(unconfirmed_id).map(Some),
@@ -43,10 +46,12 @@ pub(crate) fn run(
         job.steps.report("undo", is_complete, (!is_complete).then_some("changed-since"))?;
         paths.extend(rollback.paths.iter().cloned());
     }
+
     let is_serving = paths.is_empty() || job.reload_and_verify(&paths)?;
     if is_serving {
         job.pending_reload.set(was_pending);
     }
+
     match undo_result {
         Err(error @ Error::ChangedSince(_)) => {
             cli::warn(format!("undoing: {error}"));

@@ -59,6 +59,7 @@ pub(crate) fn validate_config(daemon: Daemon, path: &Path) -> Result<(), Validat
     if config_bytes.trim_ascii().is_empty() {
         return reject("empty");
     }
+
     let mut command = Command::new(daemon.name());
     match daemon {
         Daemon::Haproxy => command.arg("-c").arg("-f").arg(path),
@@ -71,8 +72,10 @@ pub(crate) fn validate_config(daemon: Daemon, path: &Path) -> Result<(), Validat
             command.arg("-t").arg("-f").arg(path)
         }
     };
+
     let output = process::run(&mut command, &RunOptions::with_timeout(VALIDATION_TIMEOUT))
         .map_err(ValidationError::CannotRun)?;
+
     // A warning gives exit status 5, so accept only 0.
     if output.exit.success() { Ok(()) } else { Err(ValidationError::Rejected(error_messages(&output))) }
 }
@@ -112,6 +115,7 @@ fn error_messages(output: &RunOutput) -> Vec<String> {
         .collect();
     lines.dedup();
     lines.truncate(10);
+
     if lines.is_empty() {
         lines.push(match output.exit {
             ProcessExit::Code(code) => format!("status {code}"),

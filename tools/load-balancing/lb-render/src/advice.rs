@@ -33,9 +33,11 @@ pub(crate) fn findings(document: &str, setups: &[BalancerSetup]) -> Vec<Finding>
         fix: if is_unusual { Some("set load_balancing.advert_ms".into()) } else { None },
         reference: Some("RFC 5798 section 6.1".into()),
     };
+
     if setups[0].watch {
         return vec![advert_finding];
     }
+
     let script_finding = Finding {
         check: "check-mode".into(),
         status: Status::Warn,
@@ -55,6 +57,7 @@ fn format_detection_times(timing: &Timing) -> String {
     let mut intervals = vec![timing.advert_ms, 100, 50, 30];
     intervals.sort_unstable_by(|a, b| b.cmp(a));
     intervals.dedup();
+
     let format_range = |advert_ms: u32| {
         let timing = Timing { advert_ms, ..*timing };
         format!(

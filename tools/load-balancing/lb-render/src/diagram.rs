@@ -35,6 +35,7 @@ pub(crate) fn draw(predictions: &[Prediction]) -> String {
     };
     let left_width =
         column_width(|outcome| format_holders(outcome.holders_before.as_ref())).unwrap_or_default();
+
     let right_width =
         column_width(|outcome| format_holders(outcome.holders_after.as_ref())).unwrap_or_default();
     for (prediction, outcome) in &rows {
@@ -46,6 +47,7 @@ pub(crate) fn draw(predictions: &[Prediction]) -> String {
             );
             previous_vips = Some(&outcome.vips);
         }
+
         let old_holders = format_holders(outcome.holders_before.as_ref());
         let new_holders = format_holders(outcome.holders_after.as_ref());
         let row = format!(
@@ -58,6 +60,7 @@ pub(crate) fn draw(predictions: &[Prediction]) -> String {
             let _ = writeln!(diagram, "      {line}");
         }
     }
+
     diagram
 }
 
@@ -73,6 +76,7 @@ fn wrap(text: &str) -> Vec<String> {
             _ => lines.push(word.to_owned()),
         }
     }
+
     lines
 }
 
@@ -94,6 +98,7 @@ fn arrow(prediction: &Prediction, outcome: &FailoverOutcome) -> String {
             (min, Some(max), _) => format_seconds(min, max),
         }
     };
+
     let (shaft_char, arrow_head) = if is_same_holder { ('=', "===") } else { ('-', "-->") };
     let padding = 24_usize.saturating_sub(label.chars().count());
     let fill = |count: usize| std::iter::repeat_n(shaft_char, count).collect::<String>();
@@ -132,9 +137,11 @@ mod tests {
             holders_after: after.map(|name| vec![name.into()]),
             partial: None,
         };
+
         let formula = String::new();
         let why = "because".into();
         let (min_ms, max_ms) = ms.unwrap_or_default();
+
         Prediction {
             case: case.into(),
             min_ms,
@@ -156,6 +163,7 @@ mod tests {
         let text = draw(&predictions);
         let lines: Vec<_> = text.lines().skip(3).step_by(2).collect();
         assert!(lines[0].contains(" 2.6 to 3.6 s ") && lines[0].contains("--> lb2"), "{text}");
+
         assert!(lines[1].contains(" never again ") && lines[1].contains("=== lb1"), "{text}");
         assert!(lines[2].contains(" unknown ") && lines[2].contains("--> ?"), "{text}");
         assert_eq!(text.matches("because").count(), 3, "{text}");

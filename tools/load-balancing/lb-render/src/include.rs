@@ -33,11 +33,13 @@ fn append_expanded(expanded: &mut SourceFile, name: &str, text: &str, depth: usi
             expanded.text.push('\n');
             expanded.line_origins.push((name.to_owned(), number));
         };
+
         let Some(pattern) = pattern else {
             keep_line(expanded);
             continue;
         };
         let files = glob(Path::new(name), pattern.trim_matches('"'));
+
         // The line that stays tells the linter that statements may be missing.
         let skip = |expanded: &mut SourceFile, reason: &str| {
             cli::warn(format!("{name} line {number}: {}: {reason}", line.trim()));
@@ -46,6 +48,7 @@ fn append_expanded(expanded: &mut SourceFile, name: &str, text: &str, depth: usi
         if files.is_empty() {
             skip(expanded, "no such file, so it was not judged");
         }
+
         for path in files {
             match files::read(&path, MAX_FILE_BYTES) {
                 Ok(bytes) if depth < MAX_INCLUDE_DEPTH => {
@@ -78,6 +81,7 @@ fn glob_component(dir: &Path, component: &str) -> Vec<PathBuf> {
     if !wildcard::is_pattern(component) {
         return Some(dir.join(component)).into_iter().filter(|path| path.exists()).collect();
     }
+
     let readable_dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     let names = std::fs::read_dir(readable_dir).into_iter().flatten().flatten();
     let names = names.filter_map(|entry| entry.file_name().into_string().ok());

@@ -34,6 +34,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.flush()?;
         out.write(diagram::draw(&predictions).as_bytes())?;
     }
+
     if predictions.is_empty() && files.iter().any(SourceFile::is_keepalived) {
         let message = "no two nodes in these files share an address, so no failover is predicted";
         if out.is_json() {

@@ -38,11 +38,13 @@ impl ListenerSetup {
         };
         let servers =
             platform.with_role(Role::Worker).map(server_for).collect::<Result<Vec<_>, SetupError>>()?;
+
         let is_traefik =
             |known: &Listener| known.port == listener.port && ["http", "https"].contains(&&*known.name);
         let is_fast_ingress =
             platform.cluster.failover == Failover::Fast && platform.addon_listeners().iter().any(is_traefik);
         let checks = servers.len() * if is_fast_ingress { 2 } else { 1 };
+
         Ok(Self {
             name: listener.name.clone(),
             binds: platform.all_vips().map(|vip| SocketAddr::new(vip, listener.port)).collect(),

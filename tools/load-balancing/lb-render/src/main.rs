@@ -191,6 +191,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if let Some(Command::Lint(args)) = &args.command {
         return lint::run(args, out);
     }
+
     let platform = args.document.parse_document(platform::parse)?;
     let mut setups = build_setups(args, &platform)?;
     if let Some(directory) = &args.current_sysctls {
@@ -199,6 +200,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             setup.backlog = backlog;
         }
     }
+
     let selected_setups =
         setups.iter().filter(|setup| args.node.as_ref().is_none_or(|node| *node == setup.node));
     let renderer = Renderer::new().invalid("reading the templates")?;
@@ -216,6 +218,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
         }
     }
+
     if args.out.is_none() {
         for finding in &advice::findings(&args.document.to_string(), &setups) {
             out.emit(finding)?;
@@ -227,6 +230,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             out.emit(&failover::address_stays_without_api())?;
         }
     }
+
     Ok(Answer::Yes)
 }
 
@@ -238,6 +242,7 @@ fn build_setups(args: &Args, platform: &Platform) -> cli::Result<Vec<BalancerSet
     if names.is_empty() {
         return Err(Error::invalid(context, "no host has the role lb"));
     }
+
     match &args.node {
         Some(node) if !names.contains(&node.as_str()) => {
             let message = format!("{node} is not a load balancer");

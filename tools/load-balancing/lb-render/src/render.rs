@@ -62,6 +62,7 @@ impl Renderer {
                 .keep_trailing_newline(true)
                 .build()?,
         );
+
         // Disable HTML escaping, whatever the template's extension.
         environment.set_auto_escape_callback(|_| minijinja::AutoEscape::None);
         environment.set_formatter(|out, state, value| {
@@ -72,6 +73,7 @@ impl Renderer {
             let escaped_value = value.to_string().replace('\\', r"\\").replace('%', "%%").replace('$', "$$");
             Ok(out.write_str(&escaped_value)?)
         });
+
         let templates =
             [HAPROXY_TEMPLATE, KEEPALIVED_TEMPLATE, SYSCTL_TEMPLATE, VIPCHECK_TEMPLATE, NOTIFY_TEMPLATE]
                 .into_iter()
@@ -96,6 +98,7 @@ impl Renderer {
     pub(crate) fn render_all(&self, setup: &BalancerSetup) -> Result<Vec<FileRecord>, Error> {
         let launchers = if setup.static_pod { &POD_TEMPLATES } else { &SERVICE_TEMPLATES };
         let watcher = if setup.watch { Some(&VIPCHECK_TEMPLATE) } else { None };
+
         // The images of haproxy have upstream's fix.
         let icmp_filter =
             if !setup.static_pod && !setup.listeners.is_empty() { Some(&LISTENERS_TEMPLATE) } else { None };
@@ -182,6 +185,7 @@ mod tests {
         for header in ["defaults", "frontend apiserver", "backend apiservers"] {
             assert_eq!(section(&document, header), section(EXAMPLE_PLATFORM, header));
         }
+
         let other_files = |document: &str| {
             let mut files = render_files(document, &[]);
             files.retain(|file| {
@@ -292,6 +296,7 @@ mod tests {
                     SourceFile::new(&format!("{}{}", file.node.unwrap_or_default(), file.path), &file.content)
                 })
                 .collect();
+
             let from_lint = failover::lint::predict(&files).unwrap();
             for case in
                 ["haproxy-killed", "haproxy-hung", "keepalived-stopped", "carrier", "failback", "api-killed"]
@@ -317,6 +322,7 @@ mod tests {
                         .iter()
                         .any(|name| file.path.ends_with(name))
                 });
+
                 let edit = |file: FileRecord| {
                     SourceFile::new(
                         &(file.node.unwrap() + &file.path),

@@ -213,6 +213,7 @@ impl BalancerSetup {
         let first_family = families.first().ok_or_else(|| missing_error("network.vips"))?;
         let mut advert_s = format!("{:.2}", f64::from(balancing.advert_ms) / 1000.0);
         advert_s.truncate(advert_s.trim_end_matches('0').trim_end_matches('.').len());
+
         let listeners = balancing.listeners.iter().map(|listener| ListenerSetup::new(platform, listener));
         Ok(Self {
             node: name.to_owned(),
@@ -294,6 +295,7 @@ fn families(platform: &Platform, host: &Host) -> Result<Vec<FamilySetup>, SetupE
         };
         let peer_hosts = platform.balancers().filter(|peer| peer.name != host.name);
         let v6 = vip.is_ipv6();
+
         Ok(FamilySetup {
             instance: if v6 { "VI_6" } else { "VI_4" },
             v6,
@@ -342,6 +344,7 @@ impl Paths {
                 path.strip_prefix("/etc/").map_or_else(|| path.to_owned(), |rest| format!("{etc}/{rest}"))
             }
         };
+
         let socket = relocate(&balancing.stats_socket);
         let dir = if socket.starts_with(&format!("{run}/")) { None } else { socket.rsplit_once('/') };
         Self {

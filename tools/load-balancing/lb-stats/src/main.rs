@@ -182,9 +182,11 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         }
         None => Answer::Yes,
     };
+
     if let Some(file) = &args.metrics_file {
         metrics::write(file, &haproxy.collect_metrics()?)?;
     }
+
     let all_passed = check_assertions(&args.assertions, &haproxy, out)?;
     Ok(if all_passed { answer } else { Answer::No })
 }
@@ -193,6 +195,7 @@ fn check_assertions(assertions: &[Expression], haproxy: &Haproxy, out: &mut cli:
     if assertions.is_empty() {
         return Ok(true);
     }
+
     let servers =
         if assertions.iter().any(Expression::needs_servers) { haproxy.servers(None)? } else { vec![] };
     let workers = if assertions.iter().any(Expression::needs_workers) { haproxy.workers()? } else { vec![] };
@@ -203,6 +206,7 @@ fn check_assertions(assertions: &[Expression], haproxy: &Haproxy, out: &mut cli:
         all_passed &= finding.status == records::Status::Pass;
         out.emit(&records::Finding { target: haproxy.name(), ..finding })?;
     }
+
     Ok(all_passed)
 }
 
@@ -232,10 +236,12 @@ impl Haproxy {
                 .map(Socket::new)
                 .or_else(|| master_socket.clone().map(Socket::via_current_worker)),
         };
+
         if stats_socket.is_none() && args.stats_file.is_none() {
             return Err(Error::invalid("reading arguments", "no haproxy socket given")
                 .hint("use --socket /run/haproxy/admin.sock, or --master for the master socket"));
         }
+
         let saved_stats = args
             .stats_file
             .clone()

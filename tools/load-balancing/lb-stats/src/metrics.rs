@@ -39,6 +39,7 @@ pub(crate) fn collect(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric>
         time: time.clone(),
         ..Metric::default()
     };
+
     let mut metrics = Vec::new();
     for server in servers {
         let values = [
@@ -49,12 +50,14 @@ pub(crate) fn collect(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric>
             server.downtime_s,
             server.last_change_s,
         ];
+
         let labels = [("backend", server.backend.as_str()), ("server", server.server.as_str())];
         for ((name, ..), value) in METRIC_DEFINITIONS.iter().zip(values) {
             let target = format!("{}/{}", server.backend, server.server);
             metrics.extend(value.map(|value| metric(name, target, &labels, value)));
         }
     }
+
     let backends: BTreeSet<_> = servers.iter().map(|server| server.backend.as_str()).collect();
     for backend in backends {
         let servers_up =
@@ -66,6 +69,7 @@ pub(crate) fn collect(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric>
             servers_up.count() as u64,
         ));
     }
+
     if let Some(master) = workers.iter().find(|process| process.role == WorkerRole::Master) {
         let old_workers = workers.iter().filter(|process| process.role == WorkerRole::OldWorker).count();
         metrics.push(metric("lb_old_workers", "haproxy".into(), &[], old_workers as u64));
@@ -104,6 +108,7 @@ mod tests {
         let servers = balancer::haproxy::parse_servers(&stats_output).unwrap();
         let metrics = collect(&servers, &[]);
         assert!(metrics.iter().all(|metric| metric.name != "lb_server_rate"));
+
         assert_eq!(
             textfile(&metrics),
             "# HELP bareplane_lb_server_up 1 if the server gets new sessions, else 0

@@ -54,12 +54,14 @@ pub(crate) fn set_state(
     let ServerName { backend, server } = &args.name;
     haproxy.stats_socket()?;
     let server_before = fetch_server(haproxy, &args.name)?;
+
     // Send the command even if the status already matches: it may be due to DNS or a tracked server, and
     // could revert.
     haproxy
         .stats_socket()?
         .set_server_state(backend, server, state, haproxy.deadline)
         .context(format!("setting {backend}/{server} to {state}"))?;
+
     let status_after = fetch_server(haproxy, &args.name)?.status;
     let target = format!("{backend}/{server}");
     if !has_reached(status_after, state) {
@@ -68,6 +70,7 @@ pub(crate) fn set_state(
             .with_current(status_after.as_str())
             .with_expected(state)]);
     }
+
     if is_change(server_before.status, state) {
         out.emit(&Change {
             target,
@@ -79,6 +82,7 @@ pub(crate) fn set_state(
         })?;
         out.flush()?;
     }
+
     match args.wait_sessions {
         Some(max_sessions) => wait_for_sessions(haproxy, &args.name, max_sessions),
         None => Ok(Answer::Yes),

@@ -27,6 +27,7 @@ pub(crate) fn check_vips(query: &Query, keepalived: &LocalKeepalived) -> Result<
     for vip in &query.vips {
         by_interface.entry(select_interface(*vip, query.interface, keepalived)?).or_default().push(*vip);
     }
+
     let mut records = BTreeMap::new();
     for (interface, vips) in &by_interface {
         let addresses: Vec<IpAddr> =
@@ -38,11 +39,13 @@ pub(crate) fn check_vips(query: &Query, keepalived: &LocalKeepalived) -> Result<
                 macs_by_address.insert(*vip, dedup_by_machine(&macs, &macs_by_address, options)?);
             }
         }
+
         for vip in vips {
             let record = base_record(*vip, interface, &macs_by_address, options)?;
             records.insert(*vip, add_verdict(record, options, keepalived));
         }
     }
+
     Ok(query.vips.iter().filter_map(|vip| records.remove(vip)).collect())
 }
 
@@ -57,6 +60,7 @@ fn select_interface(vip: IpAddr, requested: Option<&str>, keepalived: &LocalKeep
     if let Some(requested) = requested {
         return Ok(requested.to_owned());
     }
+
     let context = "reading this machine's addresses";
     let by_subnet = balancer::arp_ndp::interface_for(vip).context(context)?;
     let by_keepalived = || keepalived.instance(vip).and_then(|instance| instance.interface.clone());
@@ -87,6 +91,7 @@ fn probe_addresses(
         )
         .context(&context)?;
     }
+
     Ok(macs_by_address)
 }
 
@@ -150,6 +155,7 @@ pub(crate) fn add_verdict(record: Vip, options: &CheckArgs, keepalived: &LocalKe
     let comparable_is_master = if record.local || instance.is_some() { is_master } else { None };
     let last_transition_at = instance.and_then(|instance| instance.last_transition);
     let history_source = options.state_file.as_deref().zip(name.as_deref());
+
     Vip {
         verdict: verdict(record.holders.len(), record.local, is_master),
         state: instance.and_then(|instance| instance.state),

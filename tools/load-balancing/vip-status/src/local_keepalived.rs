@@ -70,6 +70,7 @@ impl LocalKeepalived {
                 }
             }
         }
+
         self.daemons.retain(Daemon::is_alive);
         Ok(())
     }

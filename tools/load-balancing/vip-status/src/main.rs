@@ -176,6 +176,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let selection = release::Selection { vips: &args.vips, interface: args.iface.as_deref() };
         return release::run(&selection, matches!(subcommand, ReleaseCommand::Apply), keepalived, out);
     }
+
     let probe_options = balancer::arp_ndp::ProbeOptions {
         rounds: args.check.rounds,
         interval: args.check.wait.into(),
@@ -184,16 +185,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if probe_options.interval * probe_options.rounds >= timeout {
         return Err(Error::invalid("reading arguments", "--rounds times --wait takes longer than --timeout"));
     }
+
     keepalived.refresh()?;
     let vips = select_vips(args, &keepalived)?;
     let query = check::Query { vips, interface: args.iface.as_deref(), options: &args.check, probe_options };
     if args.check.watch {
         return watch::run(&query, keepalived, out);
     }
+
     let records = check::check_vips(&query, &keepalived)?;
     for record in &records {
         out.emit(record)?;
     }
+
     // Fail if a running local keepalived did not respond.
     keepalived.ensure_responded()?;
     Ok(Answer::from(records.iter().all(check::is_healthy)))
@@ -210,6 +214,7 @@ fn select_vips(args: &Args, keepalived: &local_keepalived::LocalKeepalived) -> c
         let message = "no --vip given, and no keepalived here has one";
         return Err(Error::invalid("reading arguments", message).hint("name it: --vip 10.77.0.100"));
     }
+
     for (is_set, is_other_family, option) in [
         (args.check.arp, IpAddr::is_ipv6 as fn(&IpAddr) -> bool, "--arp"),
         (args.check.ndp, IpAddr::is_ipv4, "--ndp"),
@@ -220,5 +225,6 @@ fn select_vips(args: &Args, keepalived: &local_keepalived::LocalKeepalived) -> c
                 .hint("without it, each address is asked its own way"));
         }
     }
+
     Ok(vips)
 }

@@ -29,6 +29,7 @@ pub(crate) fn run(
     if addresses_to_remove.is_empty() {
         return Ok(Answer::Yes);
     }
+
     keepalived.refresh()?;
     if let Some((reason, hint)) = find_blocker(&addresses_to_remove, &all_addresses, &keepalived) {
         let elapsed_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
@@ -36,6 +37,7 @@ pub(crate) fn run(
         cli::warn_with_hint(format!("releasing: {reason}"), hint);
         return Ok(Answer::No);
     }
+
     for local in &addresses_to_remove {
         if apply {
             let context = format!("removing {} from {}", local.address, local.interface);
@@ -46,6 +48,7 @@ pub(crate) fn run(
         }
         out.emit(&change(local))?;
     }
+
     Ok(Answer::from(apply))
 }
 
@@ -54,6 +57,7 @@ fn select_addresses(selection: &Selection, all_addresses: &[LocalAddress]) -> Re
         let error = Error::invalid("reading arguments", "no --vip given");
         return Err(error.hint("name the address to release: --vip 10.77.0.100"));
     }
+
     let is_on_interface =
         |local: &LocalAddress| selection.interface.is_none_or(|interface| local.interface == interface);
     Ok(all_addresses
@@ -121,6 +125,7 @@ fn find_blocker(
         let hint = "a virtual IP is an extra address beside the machine's own";
         return Some((format!("{} is the only address of {}", local.address, local.interface), hint));
     }
+
     for local in to_remove.iter().filter(|local| !promotes_secondaries(&local.interface)) {
         if let Some(other) = secondary_of(local, to_remove, all_addresses) {
             let hint = "set net.ipv4.conf.all.promote_secondaries to 1";
@@ -130,6 +135,7 @@ fn find_blocker(
             ));
         }
     }
+
     let hint = "repair or stop that keepalived: its addresses go with it";
     if let Some(local) = to_remove.iter().find(|local| keepalived.instance(local.address).is_some()) {
         return Some((format!("a running keepalived owns {}", local.address), hint));

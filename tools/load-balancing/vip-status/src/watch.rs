@@ -22,6 +22,7 @@ pub(crate) fn run(query: &Query, mut keepalived: LocalKeepalived, out: &mut Out)
     let mut changes = 0.0;
     let mut failed_checks = 0.0;
     let mut last_result = Ok(Vec::new());
+
     loop {
         let started_at = Instant::now();
         let check_result = check_once(query, &mut keepalived, &mut refreshed_at, &previous_records);
@@ -49,12 +50,14 @@ pub(crate) fn run(query: &Query, mut keepalived: LocalKeepalived, out: &mut Out)
                 }
             }
         }
+
         last_result = check_result;
         let interval: Duration = query.options.interval.into();
         if stop.sleep(interval.saturating_sub(started_at.elapsed())) || out.is_closed() {
             break;
         }
     }
+
     query.options.metrics.write(&[
         ("vip_status_checks_total", "Number of checks.", checks),
         ("vip_status_changes_total", "Number of records printed.", changes),
@@ -83,6 +86,7 @@ fn check_once(
     {
         return Ok(records);
     }
+
     let was_unresponsive = keepalived.ensure_responded().is_err();
     keepalived.refresh()?;
     *refreshed_at = Instant::now();

@@ -29,6 +29,7 @@ impl IndexTemplate {
         if !name.contains(['{', '}']) || name.starts_with('<') {
             return Ok(None);
         }
+
         let mut selector = FieldSelector::new();
         let mut placeholders = Vec::new();
         let mut rest = name;
@@ -36,6 +37,7 @@ impl IndexTemplate {
             Some(c) => Err(format!("the name of an index cannot have `{c}`")),
             None => Ok(text.to_owned()),
         };
+
         while let Some((prefix, after)) = rest.split_once('{') {
             let (placeholder, after) = after.split_once('}').ok_or("a } is missing")?;
             let (field, default) = placeholder.split_once(':').unwrap_or((placeholder, "unknown"));
@@ -48,6 +50,7 @@ impl IndexTemplate {
             placeholders.push(Placeholder { prefix: literal(prefix)?, slots, default: literal(default)? });
             rest = after;
         }
+
         if placeholders.first().is_some_and(|first| first.prefix.is_empty()) {
             return Err("it must start with fixed text, or an event could choose any index".to_owned());
         }
@@ -70,6 +73,7 @@ impl IndexTemplate {
             let characters = value[..value.floor_char_boundary(MAX_VALUE_BYTES)].chars();
             name.extend(characters.map(|c| if is_allowed(c) { c } else { '_' }));
         }
+
         name + &self.suffix
     }
 }

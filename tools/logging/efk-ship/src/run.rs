@@ -53,6 +53,7 @@ pub(crate) fn ship(args: &Args, lines: Lines, stop: &Arc<StopSignal>) -> cli::Re
         let server = args.url.first();
         Ok(Index::new(client, &server, fixed_index, *args.request_timeout, *args.retry_timeout, args.gzip))
     };
+
     let indexes = (0..args.parallel).map(connect).collect::<cli::Result<_>>()?;
     let id_prefix = match BatchId::current()? {
         Some(batch) => batch.to_string(),
@@ -72,6 +73,7 @@ pub(crate) fn ship(args: &Args, lines: Lines, stop: &Arc<StopSignal>) -> cli::Re
         counts: Counts::default(),
         fatal_error: None,
     };
+
     let ship_result = shipper.ship_all(args, lines);
     let report_result = shipper.report_counts(args, ship_result.is_err());
     ship_result
@@ -109,21 +111,25 @@ impl Shipper {
                     break;
                 }
             }
+
             // If the input is slow, send the partial bulk request as soon as a worker is idle.
             if !lines.input().is_ready_within(self.linger.remaining()) {
                 self.send()?;
             }
+
             has_more = lines.fill().context(&context);
             if !matches!(has_more, Ok(true)) {
                 break;
             }
         }
+
         if matches!(has_more, Ok(false))
             && self.fatal_error.is_none()
             && let Some(line) = lines.unterminated_line()
         {
             self.add_line(&line)?;
         }
+
         // Events that were read before a signal are still sent.
         self.send()?;
         while self.complete_request()? {}
@@ -138,6 +144,7 @@ impl Shipper {
         if line.bytes.trim_ascii().is_empty() {
             return Ok(());
         }
+
         self.counts.read += 1;
         let id_prefix = &self.id_prefix;
         if line.is_too_long() {
@@ -147,6 +154,7 @@ impl Shipper {
                 line.length_bytes,
             ));
         }
+
         let index = self.template.as_ref().map(|template| template.index_of(line.bytes));
         if !self
             .bulk
@@ -158,6 +166,7 @@ impl Shipper {
                 line.length_bytes,
             ));
         }
+
         if self.bulk.bytes() >= self.max_bulk_bytes { self.send() } else { Ok(()) }
     }
 
@@ -178,6 +187,7 @@ impl Shipper {
     fn complete_request(&mut self) -> cli::Result<bool> {
         let Some((mut bulk, result)) = self.workers.wait()? else { return Ok(false) };
         let delivery_report = result.context(format_args!("{SEND_CONTEXT} to {}", self.server));
+
         // A refused login or certificate is repaired on the server, so the source should keep reading meanwhile.
         let delivery_report =
             delivery_report.map_err(|error| if cli::is_unattended() { error.retryable() } else { error })?;
@@ -186,6 +196,7 @@ impl Shipper {
         self.counts.in_failure_store += delivery_report.in_failure_store;
         self.counts.retried += delivery_report.retried;
         self.counts.sent_bytes += delivery_report.sent_bytes;
+
         for Rejection { index: position, reason } in delivery_report.rejected {
             let row = bulk.row(position);
             self.reject(RowError::whole_row(reason).into_reject(
@@ -194,6 +205,7 @@ impl Shipper {
                 row.len() as u64,
             ))?;
         }
+
         bulk.clear();
         self.spare_bulk = Some(bulk);
         Ok(true)
@@ -206,6 +218,7 @@ impl Shipper {
             self.first_rejection.get_or_insert_with(|| reject.error.clone());
             return rejects.write(&reject);
         }
+
         let context = format!("{SEND_CONTEXT}: line {}", reject.line);
         self.fatal_error.get_or_insert_with(|| {
             let hint = if reject.line == 1 && reject.error == NOT_JSON {
@@ -225,6 +238,7 @@ impl Shipper {
         if let Some(reason) = &self.first_rejection {
             cli::warn(format!("{rejected} of {read} events were rejected; the first: {reason}"));
         }
+
         if in_failure_store > 0 {
             cli::warn_with_hint(
                 format!(
@@ -233,6 +247,7 @@ impl Shipper {
                 "es-query --index 'STREAM::failures' shows them with the reason",
             );
         }
+
         let refused = rejected + in_failure_store;
         let unsent_count = read - created - duplicates - rejected - in_failure_store;
         let summary = format!(
@@ -243,6 +258,7 @@ impl Shipper {
         } else {
             cli::verbose(summary);
         }
+
         args.metrics.write(&[
             ("efk_ship_in_total", "Events read.", read as f64),
             ("efk_ship_stored_total", "Events stored.", created as f64),

@@ -34,6 +34,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         }
         lock => lock.context("locked: locking the spool")?,
     };
+
     batch_options::load_or_reset(Some(path), 1, || Ok(Some(())))?;
     let state = json!({"version": 1});
     let settings = SpoolSettings {
@@ -46,13 +47,16 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
             report_retry: Some(batch_options::report_retry),
         }),
     };
+
     let mut spool =
         Spool::open(path, &lock, state.clone(), settings, Arc::clone(&stop)).context(SPOOL_CONTEXT)?;
     let context = format!("reading {}", args.events);
+
     // The free space shows neither a quota nor a limit on the size of files.
     if matches!(spool.seal(&state), Err(batch_spool::Error::File(error)) if error.is_disk_full()) {
         return send_without_spool(args, spool, &state, lines, &stop);
     }
+
     let mut has_more = Ok(true);
     while matches!(has_more, Ok(true)) {
         if spool.is_disk_full() {
@@ -61,6 +65,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         while let Some(line) = lines.next_line() {
             spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).context(SPOOL_CONTEXT)?;
         }
+
         spool.mark(&state).context(SPOOL_CONTEXT)?;
         let mut can_read =
             |spool: &Spool| lines.input().is_ready() && (spool.has_capacity() || spool.is_disk_full());
@@ -68,6 +73,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
             spool.seal_if_due(&state).context(SPOOL_CONTEXT)?;
             batch_options::take_loss(&mut spool);
         }
+
         // The source cannot repeat its events: after a failed delivery, those that it has ready are spooled.
         let can_continue =
             spool.is_open() || spool.has_capacity() && lines.input().is_ready_within(BATCH_AGE);
@@ -76,12 +82,14 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         }
         has_more = lines.fill().context(&context);
     }
+
     if let Some(line) = lines.unterminated_line()
         && matches!(has_more, Ok(false))
     {
         spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).context(SPOOL_CONTEXT)?;
         spool.mark(&state).context(SPOOL_CONTEXT)?;
     }
+
     let delivery_result = batch_options::finish(spool, &state, &stop, true);
     if stop.is_requested() { delivery_result } else { has_more.and(delivery_result) }.map(|()| Answer::Yes)
 }
@@ -113,5 +121,6 @@ fn command_without_spool() -> cli::Result<Pipeline> {
             command.push(values::quoting::shell_word(&argument));
         }
     }
+
     command.join(" ").parse().map_err(|reason: String| Error::invalid(context, reason))
 }

@@ -39,6 +39,7 @@ impl WorkerPool {
             let results = results.clone();
             let has_warned = Arc::clone(&has_warned);
             let server = server.to_owned();
+
             thread::spawn(move || {
                 loop {
                     let next_request = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
@@ -50,6 +51,7 @@ impl WorkerPool {
                             ));
                         }
                     });
+
                     if delivery_result.is_ok() && has_warned.swap(false, Ordering::Relaxed) {
                         cli::info("the server accepts events again");
                     }
@@ -59,6 +61,7 @@ impl WorkerPool {
                 }
             });
         }
+
         Self { requests, completed, worker_count, in_flight: 0, stop: Arc::clone(stop) }
     }
 
@@ -85,12 +88,14 @@ impl WorkerPool {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(error) => return Err(error).unavailable("sending events"),
             }
+
             if self.stop.is_requested()
                 && stop_requested_at.get_or_insert_with(Instant::now).elapsed() >= SHUTDOWN_GRACE_PERIOD
             {
                 return Err(Error::unavailable("sending events", self.stop.reason()));
             }
         }
+
         Ok(None)
     }
 }

@@ -38,6 +38,7 @@ impl Coverage {
         let Shards { total, successful, failed, failures } = &self.shards;
         let missing_shards = (*failed).max(total.saturating_sub(*successful));
         let missing_clusters = self.clusters.skipped + self.clusters.partial + self.clusters.failed;
+
         if missing_shards > 0 {
             let parts = ["/index", "/reason/type", "/reason/reason"]
                 .map(|part| failures.first()?.pointer(part)?.as_str());
@@ -67,6 +68,7 @@ mod tests {
             ),
             Some("1 of 2 shards did not respond: a: t".to_owned())
         );
+
         for json in [
             r#"{"_shards":{"total":2,"successful":1,"failed":0}}"#,
             r#"{"_clusters":{"skipped":1},"_shards":{"total":1,"successful":1,"failed":0}}"#,

@@ -64,6 +64,7 @@ mod tests {
             let expect: ExpectedCount = text.parse().unwrap();
             assert_eq!([6, 7, 8].map(|count| expect.matches(count)), expected, "{text}");
         }
+
         assert!("many".parse::<ExpectedCount>().is_err() && "~7".parse::<ExpectedCount>().is_err());
     }
 }

@@ -174,6 +174,7 @@ fn wait_for_count(
     let is_timed_out = || Instant::now() + POLL_INTERVAL >= limits.deadline;
     let is_settled =
         |response: &CountResponse| expect.matches(response.count) && response.coverage.gap().is_none();
+
     let (mut response, mut counted_at) = fetch_count()?;
     while !is_settled(&response) && !is_timed_out() && !limits.stop.sleep(POLL_INTERVAL) {
         match fetch_count() {
@@ -185,6 +186,7 @@ fn wait_for_count(
             Err(error) => return Err(error),
         }
     }
+
     let count = response.count;
     if let Some(gap) = response.coverage.gap() {
         return Err(Error::unavailable(format!("counting in {}", args.index), gap));
@@ -202,6 +204,7 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
         "sort": [{"@timestamp": {"order": "asc", "unmapped_type": "date", "numeric_type": "date_nanos"}}],
         "track_total_hits": true,
     });
+
     let url = client.url_of(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
     let mut gap = None;
     let mut read_page = |body: Box<RawValue>| -> cli::Result<SearchResponse> {
@@ -211,6 +214,7 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
     };
     let mut page = read_page(client.query(&Request::post_json(&url, body.to_string()))?)?;
     let total_hits = page.hits.total.value;
+
     let mut printed_count = 0;
     loop {
         let remaining_hits = usize::try_from(args.limit - printed_count).unwrap_or(usize::MAX);
@@ -222,15 +226,18 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
             out.write_rows(format!("{{\"_id\":{}{comma}{source_fields}\n", json!(id)).as_bytes())?;
             printed_count += 1;
         }
+
         if printed_count == total_hits.min(args.limit) || page.hits.hits.is_empty() || out.is_closed() {
             break;
         }
+
         let scroll_body = json!({"scroll": "1m", "scroll_id": page.scroll_id}).to_string();
         // Each request advances the scroll, so repeating one whose response was lost would skip a page.
         page = read_page(
             client.query_at_most_once(&Request::post_json(&client.url_of("/_search/scroll"), scroll_body))?,
         )?;
     }
+
     // Errors are ignored, because the scroll context expires after a minute anyway.
     let clear_scroll =
         Request::new("DELETE", &client.url_of("/_search/scroll")).header("content-type", "application/json");
@@ -243,6 +250,7 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
         return Err(Error::unavailable(format!("searching {}", args.index), reason)
             .hint("a node may have failed during the search; run it again"));
     }
+
     if printed_count < total_hits && !out.is_closed() {
         cli::warn_with_hint(
             format!("{} more documents match", total_hits - printed_count),

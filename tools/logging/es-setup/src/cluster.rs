@@ -78,6 +78,7 @@ impl Cluster {
         if api == "_ilm/policy" {
             return Ok(Some(json!({"policy": self.field::<StoredPolicy>(path, &response, name)?.policy})));
         }
+
         if let Some(kind) = api.strip_prefix('_').filter(|kind| kind.ends_with("_template")) {
             let Some(entry) = self.field::<Vec<_>>(path, &response, &format!("{kind}s"))?.pop() else {
                 return Ok(None);
@@ -87,6 +88,7 @@ impl Cluster {
                 .retain(|name, _| !name.starts_with("created_date") && !name.starts_with("modified_date"));
             return Ok(Some(template.into()));
         }
+
         let mut policy: Map<_, _> = self.field(path, &response, "policy")?;
         policy.retain(|name, _| !matches!(&**name, "policy_id" | "last_updated_time" | "schema_version"));
         let templates = policy.get_mut("ism_template").and_then(Value::as_array_mut).into_iter().flatten();
@@ -181,6 +183,7 @@ impl Cluster {
             let indexes = self.managed_indexes(&stream)?;
             let attached_indexes = indexes.iter().filter(|(_, index)| index.policy_id.as_deref() == Some(id));
             let names: Vec<_> = attached_indexes.map(|(name, _)| name.as_str()).collect();
+
             for names in names.chunks(INDEXES_PER_REQUEST) {
                 let path = format!("/_plugins/_ism/change_policy/{}", index_list(names));
                 let request = Request::post_json(&self.0.url_of(&path), json!({"policy_id": id}).to_string());
@@ -192,6 +195,7 @@ impl Cluster {
                 }));
             }
         }
+
         if failures.is_empty() {
             Ok(())
         } else {

@@ -86,6 +86,7 @@ fn decode(root: &Field) -> Option<Document> {
         });
         Some(streams.flatten().collect())
     });
+
     let shipper = keys.optional("shipper", |field| {
         let mut keys = field.mapping()?;
         let login =
@@ -123,6 +124,7 @@ fn decode_stream(field: &Field) -> Option<Stream> {
         keys.finish();
         Some(rollover)
     });
+
     let shards = keys.optional_or("shards", 1, |field| field.integer(1..=1024));
     let replicas = keys.optional_or("replicas", 1, |field| field.integer(0..=100));
     let priority = keys.optional_or("priority", DEFAULT_PRIORITY, |field| field.integer(0..=1_000_000));
@@ -131,6 +133,7 @@ fn decode_stream(field: &Field) -> Option<Stream> {
         let entries = field.entries()?.into_iter();
         Some(entries.filter_map(|(name, field)| Some((name.to_owned(), field.one_of(&types)?))).collect())
     });
+
     keys.finish();
     let names = names?;
     if names.is_empty() {

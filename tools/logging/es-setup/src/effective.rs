@@ -47,6 +47,7 @@ pub(crate) fn findings(cluster: &Cluster, document: &Document, kind: ServerKind)
         ServerKind::Elasticsearch => inspection.run_check("_ilm", Inspection::check_ilm)?,
         ServerKind::Opensearch => inspection.run_check("_plugins/_ism", Inspection::check_ism)?,
     }
+
     inspection.run_check("_resolve/index", Inspection::check_plain_indexes)?;
     for data_stream in std::mem::take(&mut inspection.data_streams) {
         inspection.run_check(&data_stream.name, |inspection| inspection.check_data_stream(&data_stream))?;
@@ -139,6 +140,7 @@ impl Inspection<'_> {
             }
             claims.push(claim);
         }
+
         let managed_claims = self.document.active_streams().map(|(name, stream)| PatternClaim {
             id: format!("{ID_PREFIX}{name}"),
             patterns: stream.names.clone(),
@@ -162,6 +164,7 @@ impl Inspection<'_> {
                 fix,
             );
         }
+
         let has_higher_priority = |name: &str| {
             document.stream_for(name).is_some_and(|(_, stream)| claim.priority > stream.priority.into())
         };
@@ -184,6 +187,7 @@ impl Inspection<'_> {
                     });
                 let overridden_name =
                     stream.names.iter().chain(existing_streams).find(|name| claim.covers(name));
+
                 let narrower_pattern =
                     claim.patterns.iter().find(|pattern| is_foreign && stream.covers(pattern));
                 let (status, names) = match (overridden_name, narrower_pattern) {
@@ -210,6 +214,7 @@ impl Inspection<'_> {
                 self.report_unmatched_data_stream(name, &id, format!("POST /{name}/_ilm/remove"));
             }
         }
+
         let mode: Option<String> = self.cluster.get_field("/_ilm/status", "operation_mode")?;
         if let Some(mode) = mode.filter(|mode| mode != "RUNNING") {
             self.findings
@@ -245,6 +250,7 @@ impl Inspection<'_> {
             let plain_indexes = indexes.iter().flatten().filter(|index| index.data_stream.is_none());
             let names: Vec<_> =
                 plain_indexes.map(|index| &index.name).filter(|name| matches(pattern, name)).collect();
+
             if !names.is_empty() {
                 self.findings.push(
                     PLAIN_INDEX_RULE
@@ -254,6 +260,7 @@ impl Inspection<'_> {
                 );
             }
         }
+
         Ok(())
     }
 
@@ -285,6 +292,7 @@ impl Inspection<'_> {
             }
             return Ok(());
         };
+
         let id = format!("{ID_PREFIX}{name}");
         let desired_policy = objects::ism_policy(stream, None);
         let mut indexes_by_difference: BTreeMap<(String, &str), Vec<&str>> = BTreeMap::new();
@@ -299,6 +307,7 @@ impl Inspection<'_> {
             };
             indexes_by_difference.entry(difference).or_default().push(index);
         }
+
         for ((current, api), indexes) in indexes_by_difference {
             let finding = INDEX_POLICY_RULE
                 .pass_if(target, false)
@@ -307,6 +316,7 @@ impl Inspection<'_> {
                 "POST /_plugins/_ism/{api}/{target} {{\"policy_id\":\"{id}\"}}; if apply has just changed the \
                  policy, wait for the next run of ISM instead"
             );
+
             self.report(
                 finding.with_expected(format!(
                     "policy {id} ({})",
@@ -315,6 +325,7 @@ impl Inspection<'_> {
                 fix,
             );
         }
+
         Ok(())
     }
 
@@ -322,10 +333,12 @@ impl Inspection<'_> {
         let target = &data_stream.name;
         let path = format!("/{}/_settings", percent_encode(target, ""));
         let Some(response) = self.cluster.get_optional::<Value>(&path)? else { return Ok(()) };
+
         // An older index may have been deleted since it was listed.
         if let Some(write_index) = data_stream.indices.last() {
             self.cluster.field::<Value>(&path, &response, &write_index.index_name)?;
         }
+
         let describe_differing_indexes = |pointer: &str, desired: &str, skipped: usize| {
             let indexes = data_stream.indices.iter().skip(skipped).filter_map(|index| {
                 let setting_value = response.get(&index.index_name)?["settings"]["index"].pointer(pointer);
@@ -339,6 +352,7 @@ impl Inspection<'_> {
             let indexes: Vec<_> = indexes.collect();
             if indexes.is_empty() { None } else { Some(summarize(&indexes)) }
         };
+
         let update_request = |setting: &str, setting_value: &str| {
             format!("PUT /{target}/_settings {{\"index.{setting}\":\"{setting_value}\"}}")
         };
@@ -351,6 +365,7 @@ impl Inspection<'_> {
                 .with_expected(format!("{replicas} replicas"));
             self.report(finding, update_request("number_of_replicas", &replicas));
         }
+
         // The shards of an index are fixed, so only the write index counts.
         let shards = stream.shards.to_string();
         let older_indexes = data_stream.indices.len().saturating_sub(1);
@@ -361,9 +376,11 @@ impl Inspection<'_> {
                 .with_expected(format!("{shards} shards"));
             self.report(finding, format!("POST /{target}/_rollover"));
         }
+
         if self.kind == ServerKind::Opensearch {
             return Ok(());
         }
+
         let index_bypassing_ilm = data_stream
             .indices
             .iter()
@@ -379,6 +396,7 @@ impl Inspection<'_> {
                 update_request("lifecycle.prefer_ilm", "true"),
             );
         }
+
         Ok(())
     }
 
@@ -396,6 +414,7 @@ impl Inspection<'_> {
         let changed_fields = desired_fields
             .iter()
             .filter(|(name, field)| type_of(live_fields.get(*name)) != type_of(Some(field)));
+
         let omitted_fields = field_names(mappings)
             .unwrap_or_default()
             .into_iter()
@@ -406,6 +425,7 @@ impl Inspection<'_> {
             let finding = finding.with_current(format!("{index} has other types for {}", summarize(&names)));
             self.report(finding, format!("POST /{}/_rollover", data_stream.name));
         }
+
         Ok(())
     }
 }

@@ -155,6 +155,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         ObjectCommand::Undo { .. } => ServerKind::default(),
     };
+
     let document = RefCell::new(Document::default());
     let rejection = RefCell::new(None);
     let read_document = |input: &Input| {
@@ -168,10 +169,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if parsed_document.shipper.is_some() && kind == ServerKind::Opensearch {
             return Err(Error::invalid(format!("reading {input}"), "`shipper` is only for Elasticsearch"));
         }
+
         let desired_objects = objects::desired_objects(&parsed_document, kind);
         document.replace(parsed_document);
         Ok(desired_objects)
     };
+
     let user_updates = RefCell::new(None);
     let open_store = |options: &ServerOptions, limits: &RunContext| {
         let admin = options.server.client(limits)?;
@@ -184,6 +187,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Ok(Store::new(Cluster(admin), kind, document, &rejection))
     };
+
     let mut answer = args.command.run(env!("CARGO_PKG_NAME"), out, open_store, read_document)?;
     if let Some((updates, admin)) = user_updates.take() {
         for shipper::Update { change, body } in updates {
@@ -197,5 +201,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
         }
     }
+
     rejection.take().map_or(Ok(answer), Err)
 }

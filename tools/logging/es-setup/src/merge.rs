@@ -32,6 +32,7 @@ pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
     } else {
         merged_object.clone_from(desired);
     }
+
     merged_object
 }
 
@@ -76,11 +77,13 @@ fn merge_ilm_policy(policy: &mut Value, desired: &Value) {
     for path in [OWNER_POINTER, "/phases/hot/min_age", "/phases/hot/actions/rollover"] {
         copy_at(policy, desired, path);
     }
+
     let delete_action = "/phases/delete/actions/delete";
     if desired["phases"].get("delete").is_none() {
         remove_at(policy, "/phases/delete");
         return;
     }
+
     copy_at(policy, desired, "/phases/delete/min_age");
     if policy.pointer(delete_action).is_none() {
         copy_at(policy, desired, delete_action);
@@ -125,6 +128,7 @@ fn merge_ism_states(policy: &Value, desired: &Value) -> Value {
 fn merge_ism_actions(live: &Value, desired: &Value) -> Vec<Value> {
     const ROLLOVER_CONDITIONS: [&str; 4] =
         ["min_primary_shard_size", "min_index_age", "min_size", "min_doc_count"];
+
     let mut actions: Vec<_> = array_items(live).cloned().collect();
     for kind in ["rollover", "delete"] {
         let is_kind = |action: &Value| action.get(kind).is_some();
@@ -139,6 +143,7 @@ fn merge_ism_actions(live: &Value, desired: &Value) -> Vec<Value> {
             (Some(_), Some(_)) => {}
         }
     }
+
     actions
 }
 
@@ -152,6 +157,7 @@ fn merge_index_template(template: &mut Value, desired: &Value) {
     if template.get("data_stream").is_none() {
         copy_at(template, desired, "/data_stream");
     }
+
     if uses_common_component(desired) && !uses_common_component(template) {
         let other_components = array_items(&template["composed_of"]).cloned();
         template["composed_of"] =
@@ -168,6 +174,7 @@ fn merge_index_template(template: &mut Value, desired: &Value) {
     if merged_fields != live_fields {
         template["template"]["mappings"]["properties"] = nest_as_properties(merged_fields);
     }
+
     copy_at(template, desired, &format!("{MAPPINGS_POINTER}{FIELD_NAMES_POINTER}"));
 }
 
@@ -183,6 +190,7 @@ fn merge_component_template(component: &mut Value, desired: &Value) {
     if merged_fields != flatten_fields(mappings) {
         mappings["properties"] = nest_as_properties(merged_fields);
     }
+
     // Each dynamic template is a map with one key, its name.
     let rule_name = |rule: &Value| rule.as_object().and_then(|rule| rule.keys().next().cloned());
     let mut rules: Vec<_> = array_items(&mappings["dynamic_templates"]).cloned().collect();
@@ -192,6 +200,7 @@ fn merge_component_template(component: &mut Value, desired: &Value) {
             None => rules.push(desired.clone()),
         }
     }
+
     if !rules.is_empty() {
         mappings["dynamic_templates"] = rules.into();
     }
@@ -210,6 +219,7 @@ pub(crate) fn flatten_fields(mappings: &Value) -> Fields {
             flatten_fields(field).into_iter().map(|(child, field)| (format!("{name}.{child}"), field)),
         );
     }
+
     definitions
 }
 
@@ -285,6 +295,7 @@ mod tests {
             "fields: {client: ip}",
             "fields: {app.ms: long, a.b.c: date}",
         ];
+
         for kind in [ServerKind::Elasticsearch, ServerKind::Opensearch] {
             for setting in settings {
                 let old_objects = render(kind, setting);
@@ -310,6 +321,7 @@ mod tests {
             json!({"delete_searchable_snapshot": true});
         live_policy["policy"]["phases"]["warm"] = json!({"min_age": "2d", "actions": {"readonly": {}}});
         assert!(is_same(&live_policy, &desired_policy));
+
         let merged_policy = merge(&live_policy, &render(ServerKind::Elasticsearch, "")[0]);
         assert_eq!(
             merged_policy["policy"]["phases"].as_object().unwrap().keys().collect::<Vec<_>>(),

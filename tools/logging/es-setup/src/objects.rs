@@ -61,6 +61,7 @@ pub(crate) fn desired_objects(document: &Document, kind: ServerKind) -> Vec<Desi
         let template = stream.as_ref().map(|stream| with_owner(index_template(&id, stream, kind), owner));
         objects.push(DesiredObject { name: format!("{INDEX_TEMPLATE_PATH}{id}"), object: template });
     }
+
     objects
 }
 
@@ -91,6 +92,7 @@ fn common_component(kind: ServerKind, forwarded_fields: &[&str]) -> Value {
     let keyword = json!({"type": "keyword", "ignore_above": MAX_KEYWORD_CHARS});
     let dynamic_templates = ["string", "long", "double", "boolean"]
         .map(|json_type| json!({format!("{json_type}_as_keyword"): {"match_mapping_type": json_type, "mapping": keyword}}));
+
     json!({"template": {"mappings": {
         "date_detection": false,
         "dynamic_templates": dynamic_templates,
@@ -111,6 +113,7 @@ fn index_template(id: &str, stream: &Stream, kind: ServerKind) -> Value {
     if kind == ServerKind::Elasticsearch {
         index_settings["lifecycle"] = json!({"name": id});
     }
+
     let fields = template_fields(stream, kind);
     let meta = json!({"bareplane": {"fields": fields.keys().collect::<Vec<_>>()}});
     json!({
@@ -166,6 +169,7 @@ pub(crate) fn ism_policy(stream: &Stream, owner: Option<&str>) -> Value {
         states[0]["transitions"] = json!([{"state_name": STATE_DELETED, "conditions": conditions}]);
         states.push(json!({"name": STATE_DELETED, "actions": [{"delete": {}}], "transitions": []}));
     }
+
     // An ISM policy has no `_meta`, so the owner goes into the description.
     let owner = owner.map_or_default(|owner| format!(" (document {owner})"));
     json!({"policy": {
@@ -200,9 +204,11 @@ mod tests {
             ["phases"];
         assert_eq!(phases["hot"]["actions"]["rollover"]["max_primary_shard_size"], "512mb");
         assert_eq!(phases["delete"]["min_age"], "7d");
+
         let rendered_objects = objects(ServerKind::Opensearch);
         let policy = &rendered_objects["_plugins/_ism/policies/bareplane-a"].clone().unwrap()["policy"];
         assert_eq!(policy["states"][0]["transitions"][0]["conditions"]["min_rollover_age"], "7d");
+
         let settings =
             &rendered_objects["_index_template/bareplane-a"].clone().unwrap()["template"]["settings"];
         assert!(settings["index"]["lifecycle"].is_null());

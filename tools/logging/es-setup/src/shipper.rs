@@ -77,6 +77,7 @@ pub(crate) fn plan(
             error.hint(format!("create the user {name}, or allow this login manage_security"))
         })?,
     };
+
     let owner = document.name.as_deref().unwrap_or("logs");
     let live_owner =
         live.as_ref().map_or(Some(owner), |user| user.metadata["bareplane"]["document"].as_str());
@@ -87,6 +88,7 @@ pub(crate) fn plan(
     } else if live_owner.is_none() {
         return Ok(Vec::new());
     }
+
     let role = format!("{ID_PREFIX}{owner}-shipper");
     let mut updates = Vec::new();
     let names = document.active_streams().flat_map(|(_, stream)| stream.names.clone()).collect();
@@ -101,6 +103,7 @@ pub(crate) fn plan(
             json!({"indices": grants}),
         ));
     }
+
     let exists = live.is_some();
     let mut user = live
         .unwrap_or_else(|| User { metadata: json!({"bareplane": {"document": owner}}), ..User::default() });
@@ -109,10 +112,12 @@ pub(crate) fn plan(
         diff = format!("+role: {role}\n");
         user.roles.push(role);
     }
+
     if is_rejected {
         diff += "+password: (hidden)\n";
         user.others.extend([("password".into(), password.into()), ("enabled".into(), true.into())]);
     }
+
     if !diff.is_empty() {
         updates.push(update(
             &user_path,

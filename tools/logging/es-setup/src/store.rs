@@ -70,17 +70,20 @@ impl<'a> Store<'a> {
                 return conflict(format!("it is managed by {manager}"), rename_hint);
             }
         }
+
         let Some(template) = template else { return Ok(None) };
         if !uses_common_component(&template)
             && merge::field_names(&template["template"]["mappings"]).is_none()
         {
             return conflict(format!("es-setup did not create the template {id}"), rename_hint);
         }
+
         // Without a document name, only the data streams in use distinguish two documents.
         let Some(Some(desired_stream)) = self.document.streams.get(stream) else { return Ok(None) };
         if owner(&template).is_some() || template["index_patterns"] == json!(desired_stream.names) {
             return Ok(None);
         }
+
         let data_streams = match self.cluster.data_streams() {
             // The inspection of the effective state reports the missing privilege.
             Err(error) if has_status(&error, 403) => Vec::new(),
@@ -88,6 +91,7 @@ impl<'a> Store<'a> {
         };
         let streams_using_template: Vec<_> =
             data_streams.iter().filter(|data_stream| data_stream.template.as_ref() == Some(&id)).collect();
+
         match streams_using_template.first() {
             Some(first)
                 if streams_using_template
@@ -140,6 +144,7 @@ impl ObjectServer for Store<'_> {
             let conflict = self.find_conflict(stream)?;
             self.conflicts.insert(stream.to_owned(), conflict);
         }
+
         let Some(path) = name.strip_suffix(ISM_TEMPLATE_SUFFIX) else { return self.cluster.get(name) };
         let templates = self.cluster.get(path)?.map(|object| ism_templates(&object["policy"]));
         Ok(templates
@@ -151,8 +156,10 @@ impl ObjectServer for Store<'_> {
         if let Some(path) = name.strip_suffix(ISM_TEMPLATE_SUFFIX) {
             return self.set_ism_template(path, &object["ism_template"]);
         }
+
         let restored_object = self.legacy_objects.get(name).map(|live| merge::restore(live, object));
         self.cluster.put(name, restored_object.as_ref().unwrap_or(object))?;
+
         // The policy is already written, so a failure is only a warning. The inspection of the effective
         // state reports the indexes that still run the old version.
         if let Some(id) = name.strip_prefix(ISM_POLICY_PATH)
@@ -195,6 +202,7 @@ impl ObjectServer for Store<'_> {
         if let Some(refused) = self.refusal(name) {
             return Err(refused);
         }
+
         let Some(live) = live else { return Ok(desired.clone()) };
         match foreign_state(live) {
             None => Ok(merge::merge(live, desired)),
@@ -250,6 +258,7 @@ impl ObjectServer for Store<'_> {
                     write_result => write_result?,
                 }
             }
+
             if rejected_changes.is_empty() || rejected_changes.len() == pending_changes.len() {
                 let refuse = |(change, error): (&DesiredObject, Error)| {
                     let refused_change =

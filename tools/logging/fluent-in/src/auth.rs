@@ -25,6 +25,7 @@ impl Authenticator {
         let login = |user: &crate::User| {
             Ok(Login { user: user.name.clone(), password: read_required_secret(&user.password)? })
         };
+
         // Without users, an empty key would admit every client.
         let read_key = if args.users.is_empty() { read_required_secret } else { read_secret };
         Ok(Self {

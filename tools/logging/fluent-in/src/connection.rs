@@ -185,10 +185,12 @@ impl<'a> Connection<'a> {
                 None => return Ok(false),
             }
         };
+
         let bytes = &self.buffer[self.unread_start..self.unread_start + length];
         let Message::Ping(ping) = Message::parse(bytes, SMALL_MESSAGE_BYTES)? else {
             return Err("it sends events without proving that it knows the key".into());
         };
+
         self.unread_start += length;
         let (pong, verdict) = self.shared.auth.verify(&ping, &hello);
         self.send(&pong.encode())?;
@@ -214,6 +216,7 @@ impl<'a> Connection<'a> {
             self.decompression_permit =
                 Some(self.shared.decompression_slots.acquire(1, PERMIT_TIMEOUT).ok_or(OVERLOADED_MESSAGE)?);
         }
+
         Ok(self.append_events(message, self.shared.max_chunk_bytes)?)
     }
 
@@ -228,9 +231,11 @@ impl<'a> Connection<'a> {
             self.warning =
                 Some(format!("a chunk of {} declares {size} events, but has {event_count}", events.tag));
         }
+
         if let Some(chunk) = events.chunk_id {
             self.acks.extend(log_formats::fluent::encode_ack(chunk));
         }
+
         let fingerprint = events.chunk_id.map(|chunk| Fingerprint::new(chunk, &events));
         self.chunks.push(Chunk { end_offset: self.rows.bytes.len(), event_count, fingerprint });
         Ok(())
@@ -252,6 +257,7 @@ impl<'a> Connection<'a> {
             self.rows.bytes = buffer;
             self.decompression_permit = None;
         }
+
         if !self.acks.is_empty() {
             let acks = std::mem::take(&mut self.acks);
             self.send(&acks)?;
@@ -268,6 +274,7 @@ impl<'a> Connection<'a> {
             .read(&mut self.buffer[self.unread_end..])
             .map_err(|error| describe_io_error(&error))?;
         self.unread_end += bytes_read;
+
         if bytes_read == 0 && self.unread_start < self.unread_end {
             return Err(format!(
                 "it disconnected in the middle of a message, after {} bytes",
@@ -285,6 +292,7 @@ impl<'a> Connection<'a> {
         if self.unread_end == 0 && self.buffer_permit.take().is_some() {
             self.buffer = Vec::new();
         }
+
         let needed_bytes = self.framer.min_len().max(self.unread_end + 1);
         if needed_bytes > self.buffer.len() {
             // At least double the size, because the message's full length may not be known yet.
@@ -300,8 +308,10 @@ impl<'a> Connection<'a> {
                         .ok_or(OVERLOADED_MESSAGE)?,
                 );
             }
+
             self.buffer.resize(buffer_size, 0);
         }
+
         Ok(())
     }
 

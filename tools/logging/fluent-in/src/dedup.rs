@@ -116,6 +116,7 @@ mod tests {
         for number in 0..=MAX_RECENT_CHUNKS as u64 {
             assert!(recent_chunks.insert(Fingerprint(number.to_be_bytes())));
         }
+
         assert_eq!(
             (recent_chunks.insertion_order.len(), recent_chunks.fingerprints.len()),
             (MAX_RECENT_CHUNKS, MAX_RECENT_CHUNKS)

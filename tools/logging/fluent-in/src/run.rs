@@ -30,6 +30,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     // Each connection needs a file descriptor, and the usual soft limit is close to the default of
     // `--connections`.
     process::raise_open_file_limit();
+
     let max_chunk_bytes = usize::try_from(args.max_chunk.bytes).unwrap_or(usize::MAX);
     let shared = SharedState::new(Authenticator::new(&args.auth)?, max_chunk_bytes);
     let server = Server::bind(args.listen, shared, args.connections, &stop)?;
@@ -37,8 +38,10 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut sink = Sink::open(args, out, &stop)?;
     let (batch_sender, batches) = sync_channel(MAX_GROUP_BATCHES);
     thread::spawn(move || server.run(&batch_sender));
+
     let update_metrics = |sink: &Sink| write_metrics(args, sink, refused_connections.load(Ordering::Relaxed));
     let receive_result = receive_batches(&batches, &mut sink, &stop, &update_metrics);
+
     // Closing the channel ends the waiting connections without an acknowledgement.
     drop(batches);
     let delivery_result = sink.finish(&stop);
@@ -72,6 +75,7 @@ fn receive_batches(
             update_metrics(sink).unwrap_or_else(|error| cli::warn(error.to_string()));
             metrics_written_at = Instant::now();
         }
+
         // Backpressure: while the spool is full, the senders wait too.
         if !sink.has_capacity() {
             sink.tick()?;
@@ -80,6 +84,7 @@ fn receive_batches(
             }
             continue;
         }
+
         match batches.recv_timeout(POLL_INTERVAL) {
             Ok(first) => {
                 let mut group_bytes = first.rows.len();
@@ -95,6 +100,7 @@ fn receive_batches(
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
+
     Ok(())
 }
 

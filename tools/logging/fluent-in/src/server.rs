@@ -42,6 +42,7 @@ impl Server {
         let context = format!("listening on {address}");
         let tcp = TcpListener::bind(address).context(&context)?;
         tcp.set_nonblocking(true).context(&context)?;
+
         let udp = tcp.local_addr().and_then(UdpSocket::bind).and_then(|udp| {
             udp.set_nonblocking(true)?;
             Ok(udp)
@@ -52,6 +53,7 @@ impl Server {
                 cli::normalize_message(&error.to_string())
             ));
         }
+
         Ok(Self {
             tcp,
             udp: udp.ok(),
@@ -69,6 +71,7 @@ impl Server {
             let fds = [self.stop.as_fd(), self.tcp.as_fd(), udp];
             let _ = poll(&mut fds.map(|socket| PollFd::new(socket, PollFlags::POLLIN)), PollTimeout::NONE);
             self.respond_to_heartbeats();
+
             match self.tcp.accept() {
                 Ok((stream, peer)) => self.spawn_connection(stream, peer, batches),
                 Err(error)
@@ -96,6 +99,7 @@ impl Server {
             cli::warn_with_hint(format!("{peer}: too many connections"), "allow more with --connections");
             return;
         };
+
         let shared = Arc::clone(&self.shared);
         let stop = Arc::clone(&self.stop);
         let refused = Arc::clone(&self.refused_connections);

@@ -64,6 +64,7 @@ impl<'a> Sink<'a> {
             spool = args.into.open((path, &lock), &State::new(&recent_chunks), stop, true)?;
             state_lock = Some(lock);
         }
+
         Ok(Self { out, spool, _lock: state_lock, recent_chunks, counts: Counts::default() })
     }
 
@@ -89,6 +90,7 @@ impl<'a> Sink<'a> {
             None if !self.out.wait_until_consumed()? => return Ok(()),
             None => {}
         }
+
         for EventBatch { rows, on_stored, .. } in batches {
             // A sender that has disconnected in the meantime sends its chunk again.
             let _ = on_stored.send(rows);
@@ -115,6 +117,7 @@ impl<'a> Sink<'a> {
             }
             end = chunk.end_offset;
         }
+
         self.write_rows(&batch.rows[start..end], event_count)
     }
 
@@ -147,10 +150,12 @@ fn load_state(path: &Path) -> cli::Result<RecentChunks> {
     struct StoredState {
         chunks: String,
     }
+
     let context = format!("reading {}", path.display());
     if !path.try_exists().context(&context)? {
         return Ok(RecentChunks::default());
     }
+
     let state_json = files::read_versioned(path, STATE_VERSION).context("reading the state")?;
     let stored_state = serde_json::from_slice::<StoredState>(&state_json).ok();
     stored_state.and_then(|stored_state| RecentChunks::from_hex(&stored_state.chunks)).ok_or_else(|| {

@@ -47,6 +47,7 @@ impl Read for Socket {
                 PollFd::new(self.stream.as_fd(), PollFlags::POLLIN),
                 PollFd::new(self.stop.as_fd(), PollFlags::POLLIN),
             ];
+
             match poll(&mut fds, timeout) {
                 _ if self.stop.is_requested() => return Err(io::Error::other(self.stop.reason())),
                 Ok(0) => return Err(io::Error::new(ErrorKind::TimedOut, "nothing received for a minute")),

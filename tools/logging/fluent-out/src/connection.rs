@@ -40,9 +40,11 @@ impl Credentials {
         if args.certificates.is_given() && !has_tls {
             return Err(Error::invalid("reading arguments", "the options for certificates need --tls"));
         }
+
         let hostname = cli::host_name(args.host.as_deref())?;
         let login = args.user.clone().zip(args.password.as_ref());
         let login = login.map(|(user, source)| Ok(Login { user, password: read_secret(source)? }));
+
         Ok(Self {
             hostname,
             shared_key: args.shared_key.as_ref().map(read_secret).transpose()?,
@@ -114,6 +116,7 @@ impl Connection {
                 return Ok(Self { transport: connection.transport.with_timeout(ack_timeout), ..connection });
             }
         }
+
         Err(Error::invalid(format!("asking {address}"), "login refused: it closes the connection")
             .hint("check --shared-key; Fluent Bit responds in this way to a wrong key"))
     }
@@ -131,6 +134,7 @@ impl Connection {
             Some(config) => Box::new(connect_tls(socket, &address.host, config, &context)?),
             None => Box::new(socket),
         };
+
         Ok(Self {
             transport,
             error_context: context,
@@ -149,10 +153,12 @@ impl Connection {
                 return Err(error.hint("a server without a shared key sends no HELO: leave out --shared-key"));
             }
         };
+
         let salt = HEXLOWER.encode(&random_bytes()?);
         let shared_key = credentials.shared_key.as_deref().unwrap_or_default();
         let ping = Ping::new(&hello, &credentials.hostname, &salt, shared_key, credentials.login.as_ref());
         self.send(&ping.encode())?;
+
         let pong = match self.read_response() {
             Ok(Response::Pong(pong)) => pong,
             Ok(_) => return Err(Error::invalid(&self.error_context, "it does not answer the login")),
@@ -165,6 +171,7 @@ impl Connection {
                 credentials.login.is_none() && hello.offers_login() && !reason.contains("shared");
             return Err(if may_need_user { error.hint("use --user and --password") } else { error });
         }
+
         if !pong.proves_key(&ping, &hello, shared_key) {
             return Err(Error::invalid(
                 &self.error_context,
@@ -202,6 +209,7 @@ impl Connection {
                 self.receive_buffer.drain(..length);
                 return response;
             }
+
             let mut buffer = [0; 4096];
             let error = match self.transport.read(&mut buffer) {
                 Ok(0) => io::ErrorKind::UnexpectedEof.into(),
@@ -246,6 +254,7 @@ fn connect_tls(
             _ => classify_error(&error, context),
         })?;
     }
+
     Ok(StreamOwned::new(session, socket))
 }
 
@@ -256,6 +265,7 @@ fn classify_error(error: &io::Error, context: &str) -> Error {
         return Error::unavailable(context, cli::normalize_message(&error.to_string()));
     };
     let error = Error::invalid(context, &explanation);
+
     match (explanation.problem, explanation.hint) {
         (Problem::NotTls, _) => error.hint("leave out --tls, or use another port"),
         (Problem::Incompatible, _) => {

@@ -77,6 +77,7 @@ impl Forwarder<'_> {
             {
                 self.add_line(&line, now)?;
             }
+
             // If the input is slow, flush partial chunks. A batch is exempt, because a retry must split it
             // into the same chunks.
             if !is_batch && !lines.input().is_ready_within(self.linger.remaining()) {
@@ -86,12 +87,14 @@ impl Forwarder<'_> {
             }
             has_more = lines.fill().context(&context);
         }
+
         if matches!(has_more, Ok(false))
             && self.fatal_error.is_none()
             && let Some(line) = lines.unterminated_line()
         {
             self.add_line(&line, now())?;
         }
+
         // Events that were read before a signal are still sent.
         self.send_all()?;
         self.sender.wait_for_acks(0)?;
@@ -106,6 +109,7 @@ impl Forwarder<'_> {
         if line.bytes.trim_ascii().is_empty() {
             return Ok(());
         }
+
         self.events_read += 1;
         let rejection = |reason: &str| {
             RowError::whole_row(reason).into_reject(line.number, line.bytes, line.length_bytes)
@@ -113,6 +117,7 @@ impl Forwarder<'_> {
         if line.is_too_long() {
             return self.reject(rejection("longer than 16 MiB"));
         }
+
         let event = match self.event_parser.parse(line.bytes) {
             Ok(event) => event,
             Err(error) => return self.reject(rejection(&format!("not a JSON object: {error}"))),
@@ -123,6 +128,7 @@ impl Forwarder<'_> {
             None => self.chunks.entry(tag.to_owned()).or_insert_with(|| Chunk::new(self.args.mode.into())),
         };
         chunk.push(&event, now);
+
         if chunk.is_full(usize::try_from(self.args.chunk.bytes).unwrap_or(usize::MAX)) {
             let tag = tag.to_owned();
             if let Some(chunk) = self.chunks.remove(&tag) {
@@ -147,6 +153,7 @@ impl Forwarder<'_> {
             .finalize();
         let chunk_id = BASE64.encode(&digest[..16]);
         let message = chunk.encode(tag, &chunk_id).context(SEND_CONTEXT)?;
+
         self.sender.send(PendingMessage {
             chunk_id,
             bytes: message,
@@ -176,11 +183,13 @@ impl Forwarder<'_> {
         let summary = format!(
             "{read} in = {acknowledged_events} acknowledged + {rejected} rejected + {unsent_count} not sent; {retried_events} sent again"
         );
+
         if has_failed {
             cli::info(summary);
         } else {
             cli::verbose(summary);
         }
+
         self.args.metrics.write(&[
             ("fluent_out_in_total", "Events read.", read as f64),
             ("fluent_out_acknowledged_total", "Events acknowledged.", acknowledged_events as f64),

@@ -78,6 +78,7 @@ impl<'a> Sender<'a> {
             }
             self.retry.reset();
         }
+
         self.pending_messages.push_back(message);
         if let (Some(connection), Some(last)) = (&mut self.connection, self.pending_messages.back_mut()) {
             last.was_sent = true;
@@ -125,6 +126,7 @@ impl<'a> Sender<'a> {
                 }
                 Ok(connection)
             });
+
         match connect_result {
             Ok(connection) => {
                 self.connection = Some(connection);
@@ -143,12 +145,14 @@ impl<'a> Sender<'a> {
         self.failures += 1;
         self.permanent_failures =
             if error.kind() == FaultKind::Invalid { self.permanent_failures + 1 } else { 0 };
+
         if self.permanent_failures >= receiver_count
             || self.retry.elapsed() >= *self.args.retry_timeout
             || self.stop.is_requested()
         {
             return Err(error);
         }
+
         let warning = error.to_string();
         if warning != self.last_warning {
             match error.hint_text() {
@@ -157,6 +161,7 @@ impl<'a> Sender<'a> {
             }
             self.last_warning = warning;
         }
+
         // Back off only after every receiver has been tried.
         if self.failures.is_multiple_of(receiver_count) && self.retry.wait(None).is_err() {
             return Err(error);

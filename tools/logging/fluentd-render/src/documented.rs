@@ -147,6 +147,7 @@ fn parse_sections(text: &str) -> Vec<(String, String, Vec<String>)> {
             section.2.push(option.to_owned());
         }
     }
+
     assert!(open_sections.is_empty(), "{open_sections:?} stay open");
     closed_sections
 }
@@ -163,6 +164,7 @@ fn renders_only_documented_fluentd_options() {
         let config_text = render::render_config(&setup("fluentd", args)).unwrap().unwrap();
         let sections = parse_sections(&config_text);
         assert!(sections.len() > 10);
+
         // The keys of a record are field names.
         for (name, kind, options) in sections.into_iter().filter(|section| section.0 != "record") {
             let section = FLUENTD_OPTIONS
@@ -206,6 +208,7 @@ fn renders_only_documented_fluent_bit_options() {
                 );
             }
         };
+
         assert_documented("service", child(&tree, "service"));
         for (_, plugins) in entries(child(&tree, "pipeline")) {
             let Value::List(plugins) = &plugins.value else { panic!("{plugins:?} is not a list") };

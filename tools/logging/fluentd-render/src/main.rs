@@ -100,6 +100,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.write(render::CONTAINERFILE.as_bytes())?;
         return Ok(Answer::Yes);
     }
+
     let platform = args.document.parse_document(platform::parse)?;
     let setup = setup::Setup::new(&platform, &args.options)?;
     let context = "rendering";

@@ -55,6 +55,7 @@ pub(crate) fn render_manifests(setup: &Setup) -> Result<String, Error> {
     if let Some(ca) = &setup.ca {
         files.push(ConfigMapFile { name: "ca.crt", content: ca.clone() });
     }
+
     let contents: String = files.iter().map(|file| file.content.as_str()).collect();
     let sum = files::sha256_hex(contents.as_bytes());
     environment()?.get_template("manifests.yaml")?.render(Serde(ManifestContext { setup, files, sum }))
@@ -79,6 +80,7 @@ fn environment() -> Result<Environment<'static>, Error> {
     environment.set_auto_escape_callback(|_| minijinja::AutoEscape::None);
     environment.add_filter("quoted", |text: &str| format!("\"{text}\""));
     environment.add_global("levels", Serde(levels::LEVELS));
+
     environment.add_global("json_level_keys", Serde(levels::JSON_LEVEL_KEYS));
     environment.add_global("json_message_keys", Serde(levels::JSON_MESSAGE_KEYS));
     for (name, source) in TEMPLATES {

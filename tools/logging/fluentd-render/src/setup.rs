@@ -120,9 +120,11 @@ impl Setup {
             return Err(Error::invalid("reading arguments", "--journal needs --engine bareplane")
                 .hint("with other engines, ship the journal with journal-tail"));
         }
+
         if index.contains('{') && engine != Engine::Bareplane {
             return Err(Error::invalid("reading arguments", "{FIELD} in --index needs --engine bareplane"));
         }
+
         let urls = server_urls(platform, options)?;
         let split = |url: &String| {
             split_url(url).ok_or_else(|| {
@@ -138,6 +140,7 @@ impl Setup {
                 format!("{host}:{port}")
             }
         };
+
         // Another server gets neither the document's login nor its CA.
         let is_own_server = platform
             .endpoints
@@ -147,11 +150,13 @@ impl Setup {
         if !is_own_server {
             warn_of_withheld_login(platform, options, &urls[0]);
         }
+
         let ca_file =
             options.ca_file.clone().or_else(|| is_own_server.then(|| document_ca_file(platform))?);
         let ca = ca_file.as_deref().map(read_ca).transpose()?;
         let (secret, is_token) =
             if is_own_server { resolve_secret(platform, options) } else { (options.secret.clone(), false) };
+
         // The Fluentd image expects its configuration in `/fluentd/etc`.
         let config_directory = if engine == Engine::Fluentd { "/fluentd/etc" } else { "/configuration" };
         let mut ship_command = format!("efk-ship --url {}", urls.join(" --url "));
@@ -163,6 +168,7 @@ impl Setup {
         } else if secret.is_some() {
             ship_command += " --user \"$LOGS_USER\" --password file:/login/password";
         }
+
         Ok(Self {
             engine,
             image: resolve_image(engine, options, platform)?,
@@ -212,6 +218,7 @@ fn warn_of_withheld_login(platform: &Platform, options: &Options, url: &str) {
     if options.secret.is_none() && platform.shipper_login().is_some() {
         warn("login", &format!("--secret-name {DEFAULT_SECRET}"));
     }
+
     if let (None, Some(path)) = (&options.ca_file, platform.shipper_ca_file()) {
         warn("CA", &format!("--ca-file {path}"));
     }
@@ -243,6 +250,7 @@ fn resolve_secret(platform: &Platform, options: &Options) -> (Option<String>, bo
     if options.secret.is_some() {
         return (options.secret.clone(), false);
     }
+
     let is_usable = |login: &&Login| login.user.is_some() || options.engine == Engine::Bareplane;
     let Some(login) = platform.shipper_login().filter(is_usable) else {
         if platform.shipper_login().or(platform.logins.get("elasticsearch")).and_then(Login::secret).is_some()
@@ -254,10 +262,12 @@ fn resolve_secret(platform: &Platform, options: &Options) -> (Option<String>, bo
         }
         return (None, false);
     };
+
     // With logging.image, cluster-up creates the Secret.
     if platform.shipper_image().is_some() && options.engine == Engine::Bareplane {
         return (Some(DEFAULT_SECRET.to_owned()), login.user.is_none());
     }
+
     let user = login
         .user
         .as_ref()
@@ -283,6 +293,7 @@ fn server_urls(platform: &Platform, options: &Options) -> cli::Result<Vec<String
         Some(url) => vec![cli::parse_url_option(url)?],
         None => endpoints.collect(),
     };
+
     match urls.as_slice() {
         [] => Err(Error::invalid(RENDER_CONTEXT, "the document names no endpoints.elasticsearch")
             .hint("add one, or use --url https://es.lan:9200")),
@@ -309,6 +320,7 @@ fn parse_index(text: &str) -> Result<String, String> {
         name.extend([before, "x"]);
         rest = after;
     }
+
     parse_name(&(name + rest)).map(|_| text.to_owned())
 }
 
@@ -316,6 +328,7 @@ fn resolve_image(engine: Engine, options: &Options, platform: &Platform) -> cli:
     let documented =
         platform.shipper_image().filter(|_| engine == Engine::Bareplane).map(parse_image).transpose();
     let documented = documented.map_err(|reason| Error::invalid("reading logging.image", reason))?;
+
     Ok(match (options.image.clone().or(documented), engine, platform.endpoints.registries.first()) {
         (Some(image), ..) => image,
         (None, Engine::Fluentd, _) => {
@@ -347,6 +360,7 @@ fn split_url(url: &str) -> Option<(String, String, u16, String)> {
     let (scheme, after_scheme) = url.split_once("://")?;
     let (authority, path) =
         after_scheme.find('/').map_or((after_scheme, ""), |slash| after_scheme.split_at(slash));
+
     // A URL without a port means the default port of its scheme, not 9200.
     let default_port = if scheme == "https" { 443 } else { 80 };
     let (host, port) = cli::HostPort::split(authority).ok()?;

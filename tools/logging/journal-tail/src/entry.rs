@@ -28,11 +28,13 @@ impl Entry {
         self.bytes.clear();
         self.field_ranges.clear();
         self.truncated_bytes = 0;
+
         loop {
             let start = self.bytes.len();
             if !self.read_line(input)? {
                 return Ok(false);
             }
+
             let line = &self.bytes[start..];
             // Skip notices for humans, such as "-- No entries --".
             if line.is_empty() || line.starts_with(b"-- ") {
@@ -42,6 +44,7 @@ impl Entry {
                 }
                 return Ok(true);
             }
+
             let name_range = start..start + memchr::memchr(b'=', line).unwrap_or(line.len());
             let value_range = if name_range.end < self.bytes.len() {
                 name_range.end + 1..self.bytes.len()
@@ -94,6 +97,7 @@ impl Entry {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(false),
             result => result?,
         }
+
         let mut remaining_bytes = u64::from_le_bytes(length);
         while remaining_bytes > 0 {
             let buffered_bytes = fill_buffer(input)?;
@@ -105,6 +109,7 @@ impl Entry {
             input.consume(length);
             remaining_bytes -= length as u64;
         }
+
         let is_complete = fill_buffer(input)?.first() == Some(&b'\n');
         if is_complete {
             input.consume(1);
@@ -153,9 +158,11 @@ mod tests {
         let mut export_bytes = b"-- No entries --\n\nA=1\nA=x=y\nB\n".to_vec();
         export_bytes.extend_from_slice(&7_u64.to_le_bytes());
         export_bytes.extend_from_slice(b"\n\nC=\xff\n\n\nEMPTY=\n\nD=2\n\n");
+
         let field = |name: &str, value: &[u8]| (name.as_bytes().to_vec(), value.to_vec());
         let first_entry =
             vec![field("A", b"1"), field("A", b"x=y"), field("B", b"\n\nC=\xff\n\n"), field("EMPTY", b"")];
+
         for step in [1, 3, 1000] {
             assert_eq!(
                 parse_all(&export_bytes, step),

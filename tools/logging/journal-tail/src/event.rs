@@ -146,11 +146,13 @@ impl<'a> Event<'a> {
             rows.push(b':');
             ndjson::quote(value, rows);
         };
+
         let mut time = String::new();
         values::time::write_rfc3339(cursor.time_us(), &mut time);
         rows.extend_from_slice(b"{\"_id\":");
         ndjson::quote(&event_id(cursor), rows);
         write_field("@timestamp", &time, rows);
+
         if let Some((_, message)) = self.entry.fields().find(|(name, _)| *name == b"MESSAGE") {
             write_field(
                 "message",
@@ -161,6 +163,7 @@ impl<'a> Event<'a> {
         if let Some(level) = self.level.and_then(|level| level.to_possible_value()) {
             write_field("log.level", level.get_name(), rows);
         }
+
         for (name, event_field) in MAPPED_FIELDS {
             // Without `SYSLOG_IDENTIFIER`, the process name is that of the executable.
             let fallback = if name == "SYSLOG_IDENTIFIER" { self.entry.text_field("_COMM") } else { None };
@@ -168,6 +171,7 @@ impl<'a> Event<'a> {
                 write_field(event_field, value, rows);
             }
         }
+
         let MessageMetadata { origin, namespace, pod, uid, .. } = &self.metadata;
         let (file, line) = origin.unzip();
         for (event_field, value) in [
@@ -181,6 +185,7 @@ impl<'a> Event<'a> {
                 write_field(event_field, value, rows);
             }
         }
+
         self.write_app_fields(content, rows);
         rows.extend_from_slice(b"}\n");
     }
@@ -195,10 +200,12 @@ impl<'a> Event<'a> {
             if !content.selects(name) || name.starts_with(b"__") {
                 continue;
             }
+
             let mut occurrences = indexed_fields().filter(|(_, (field_name, _))| *field_name == name);
             if occurrences.next().is_some_and(|(first, _)| first != position) {
                 continue;
             }
+
             let is_list = occurrences.next().is_some();
             let is_mapped = name == b"MESSAGE"
                 || MAPPED_FIELDS.iter().any(|(journal_field, _)| journal_field.as_bytes() == name);
@@ -208,6 +215,7 @@ impl<'a> Event<'a> {
             if rows.len() > fields_start {
                 rows.push(b',');
             }
+
             ndjson::quote(&String::from_utf8_lossy(name), rows);
             rows.push(b':');
             if is_list {
@@ -221,6 +229,7 @@ impl<'a> Event<'a> {
                 content.write_value(value, rows);
             }
         }
+
         if rows.len() == fields_start {
             rows.truncate(start);
         } else {

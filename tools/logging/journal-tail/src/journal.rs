@@ -62,6 +62,7 @@ pub(crate) fn directory(args: &Args) -> Option<PathBuf> {
 pub(crate) fn modification_times(args: &Args) -> Vec<std::time::SystemTime> {
     let entries =
         |directory: &Path| directory.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+
     // The names of archived files have an `@`.
     let is_active =
         |path: &PathBuf| path.file_name().is_some_and(|name| !name.as_encoded_bytes().contains(&b'@'));
@@ -84,6 +85,7 @@ impl Journal {
         };
         arguments.extend(directory(args).map(|directory| option("--directory=", &directory)));
         arguments.extend(args.files.iter().map(|file| option("--file=", file)));
+
         match start {
             Start::At(cursor) => arguments.push(format!("--cursor={}", cursor.0).into()),
             Start::After(cursor) => arguments.push(format!("--after-cursor={}", cursor.0).into()),
@@ -93,6 +95,7 @@ impl Journal {
                     .map(|us| OsString::from(format!("--since=@{}.{:06}", us / 1_000_000, us % 1_000_000))),
             ),
         }
+
         let mut journalctl = Command::new("journalctl");
         journalctl
             .args(arguments)
@@ -105,6 +108,7 @@ impl Journal {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
+
         // A separate process group keeps terminal signals from journalctl, so that this process decides
         // when it ends.
         let mut child = process::spawn_group(&mut journalctl, stop).map_err(|error| match error.kind() {
@@ -135,9 +139,11 @@ impl Journal {
         if let Some(error) = self.read_error.take() {
             return Err(error).unavailable(READ_CONTEXT);
         }
+
         let status = self.child.wait().unavailable(READ_CONTEXT)?;
         let join_result = self.stderr_reader.take().map(JoinHandle::join);
         let diagnostics = join_result.and_then(Result::ok).unwrap_or_default();
+
         match status.code() {
             Some(code) if code != 0 && is_fully_read => Ok(diagnostics.into_failed()),
             None if is_fully_read => {
@@ -177,6 +183,7 @@ impl Diagnostics {
             line.strip_prefix('<').and_then(|line| line.split_once('>')).unwrap_or(("", line));
         let is_serious = priority.parse::<u8>().is_ok_and(|priority| priority % 8 <= 5) || text == line;
         self.is_damaged |= DAMAGE_MESSAGES.iter().any(|message| text.contains(message));
+
         if is_serious && !text.is_empty() && !text.starts_with("Use SYSTEMD_LOG_LEVEL") {
             text.clone_into(&mut self.last_warning);
             if self.warnings.len() < MAX_WARNINGS {

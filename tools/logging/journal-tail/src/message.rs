@@ -36,13 +36,16 @@ fn parse_klog(message: &str) -> Option<MessageMetadata<'_>> {
         b'F' => Level::Critical,
         _ => return None,
     };
+
     let is_day = day.len() == 5 && day.bytes().skip(1).all(|byte| byte.is_ascii_digit());
     if !is_day || time.as_bytes().get(2) != Some(&b':') || header_parts.next().is_some() {
         return None;
     }
+
     let pod = text_between(body, " pod=\"", "\"").or_else(|| text_between(body, " pods=[\"", "\"]"));
     let (namespace, pod) = pod.and_then(|pod| pod.split_once('/')).unzip();
     let uid = text_between(body, " podUID=\"", "\"").or_else(|| text_between(body, " podUID=", " "));
+
     Some(MessageMetadata {
         level: Some(level),
         origin: Some((file, line)),
@@ -59,6 +62,7 @@ fn parse_logfmt(message: &str) -> Option<MessageMetadata<'_>> {
     if !message.starts_with("time=") {
         return None;
     }
+
     let level = text_between(message, " level=", " ")?;
     let level = match level {
         "trace" | "debug" => Level::Debug,
@@ -68,6 +72,7 @@ fn parse_logfmt(message: &str) -> Option<MessageMetadata<'_>> {
         "fatal" | "panic" => Level::Critical,
         _ => return None,
     };
+
     let pod = text_between(message, "PodSandboxMetadata{", "}").unwrap_or_default();
     Some(MessageMetadata {
         level: Some(level),
@@ -125,9 +130,11 @@ mod tests {
             (metadata.namespace, metadata.pod, metadata.uid.as_deref()),
             (Some("default"), Some("web-0"), Some(POD_UID))
         );
+
         let old_format_line =
             format!(r#"I0131 12:00:00.1 7 k.go:1] "SyncLoop" pod="a/b" podUID={POD_UID} x=1"#);
         assert_eq!(parse(&old_format_line).uid.as_deref(), Some(POD_UID));
+
         let pod_list_line =
             r#"I0131 12:00:00.1 7 kubelet.go:2130] "SyncLoop ADD" source="api" pods=["default/web-0"]"#;
         assert_eq!(

@@ -104,6 +104,7 @@ impl Position {
                 self.count_at_timestamp = 1;
             }
         }
+
         self.cursor = Some(cursor);
         self.since_us = None;
     }
@@ -155,9 +156,11 @@ impl ResumeTracker {
             self.has_checked_gap |= was_delivered;
             return if was_delivered { EntryStatus::Duplicate } else { EntryStatus::New };
         }
+
         if std::mem::replace(&mut self.has_checked_gap, true) {
             return EntryStatus::New;
         }
+
         // journald continues the sequence numbers across all its files.
         match cursor.seqnum().checked_sub(last.seqnum()) {
             Some(1) => EntryStatus::New,
@@ -225,6 +228,7 @@ mod tests {
             EntryStatus::New,
             "the last entry is deleted, but there is no gap"
         );
+
         assert_eq!(
             classify_first(cursor('b', 0xb, 9, 2)),
             EntryStatus::New,
@@ -242,6 +246,7 @@ mod tests {
             classify_after(&delivered_cursors, &copies),
             [EntryStatus::Duplicate, EntryStatus::Duplicate, EntryStatus::New, EntryStatus::New]
         );
+
         let unrelated_cursors = [cursor('c', 1, 7, 5), cursor('a', 9, 7, 1), cursor('a', 10, 8, 1)];
         assert_eq!(
             classify_after(&delivered_cursors, &unrelated_cursors),

@@ -62,6 +62,7 @@ impl<'a> Tailer<'a> {
         if was_damaged {
             position.last_loss.add(0);
         }
+
         let state_file = args.state.path().zip(lock);
         let state = StateContent::new(&position);
         let sink = Sink::open(
@@ -73,6 +74,7 @@ impl<'a> Tailer<'a> {
             &stop,
             args.until.is_none(),
         )?;
+
         Ok(Self {
             args,
             position,
@@ -92,6 +94,7 @@ impl<'a> Tailer<'a> {
         for unit in &self.unmatched_units {
             cli::warn(format!("--unit: no entry of {unit}"));
         }
+
         let Counts { read, delivered, missing, unknown_gaps } = self.counts;
         let filtered_count = read - delivered;
         cli::verbose(format!(
@@ -105,6 +108,7 @@ impl<'a> Tailer<'a> {
         if self.args.since.is_some_and(|since| self.position.start_at(since.into())) {
             self.sink.save(&StateContent::new(&self.position))?;
         }
+
         let mut metrics_written_at = None::<Instant>;
         loop {
             let missing_directory = journal::directory(self.args).filter(|directory| !directory.exists());
@@ -119,20 +123,24 @@ impl<'a> Tailer<'a> {
                 None if self.sink.has_capacity() => self.poll_if_changed()?,
                 None => false,
             };
+
             if let Some(loss) = self.sink.take_loss() {
                 self.counts.missing += loss.rows;
                 self.counts.unknown_gaps += u64::from(loss.rows == 0);
                 self.position.last_loss.add(loss.rows);
             }
+
             self.sink.report_pause();
             if metrics_written_at.is_none_or(|written_at| written_at.elapsed() >= METRICS_INTERVAL) {
                 self.write_metrics().unwrap_or_else(|error| cli::warn(error.to_string()));
                 metrics_written_at = Some(Instant::now());
             }
+
             let is_done = self.args.until == Some(Until::End) && has_read_all;
             if is_done || self.stop.is_requested() || !self.sink.is_open() || self.sink.has_failed() {
                 return Ok(());
             }
+
             self.deliver()?;
             self.stop.sleep(POLL_INTERVAL);
         }
@@ -183,19 +191,23 @@ impl<'a> Tailer<'a> {
                 Err(error) => return self.handle_failure(error),
             };
             self.report_diagnostics(&diagnostics);
+
             let Some(reason) = diagnostics.failure else { break is_fully_read };
             // If journalctl failed in the middle of an entry, that entry is damaged and can be skipped.
             let Some(cursor) = entry.text_field("__CURSOR") else {
                 return self
                     .handle_failure(Error::unavailable(READ_CONTEXT, format!("journalctl: {reason}")));
             };
+
             damaged_cursor = Cursor(cursor.to_owned());
             self.skip_damaged(&damaged_cursor, &mut tracker, &reason);
+
             // Saves the position even if no entry follows, so that only this run reports the damage.
             self.write(&[], 0)?;
             is_empty = false;
             start = Start::After(&damaged_cursor);
         };
+
         self.has_succeeded = true;
         if is_empty {
             self.diagnose_empty_poll();
@@ -226,6 +238,7 @@ impl<'a> Tailer<'a> {
                 EntryStatus::New => {}
                 EntryStatus::AfterGap(missing) => self.report_gap(missing, &cursor),
             }
+
             event_count += u64::from(self.append_event(entry, &cursor, &mut rows));
             self.position.advance(cursor);
             if rows.len() >= WRITE_BUFFER_BYTES {
@@ -236,6 +249,7 @@ impl<'a> Tailer<'a> {
             }
             should_continue &= !self.stop.is_requested();
         }
+
         if self.counts.read > read_before {
             self.write(&rows, event_count)?;
         }
@@ -249,6 +263,7 @@ impl<'a> Tailer<'a> {
             EntryStatus::New => {}
             EntryStatus::AfterGap(missing) => self.report_gap(missing, cursor),
         }
+
         self.counts.missing += 1;
         self.position.last_loss.add(1);
         self.position.advance(cursor.clone());
@@ -273,6 +288,7 @@ impl<'a> Tailer<'a> {
         self.counts.read += 1;
         let event = Event::new(entry);
         self.unmatched_units.retain(|unit| !event.matches_unit(unit));
+
         let matches_unit =
             self.args.units.is_empty() || self.args.units.iter().any(|unit| event.matches_unit(unit));
         let matches_priority =
@@ -285,6 +301,7 @@ impl<'a> Tailer<'a> {
             let bytes = entry.truncated_bytes;
             cli::warn(format!("the entry of {time} is too long: its last {bytes} bytes are cut off"));
         }
+
         event.write(cursor, &self.args.content, rows);
         self.counts.delivered += 1;
         true
@@ -295,6 +312,7 @@ impl<'a> Tailer<'a> {
         let gap_start = self.position.cursor.as_ref().map_or_default(format_time);
         let gap_end = format_time(next);
         self.position.last_loss.add(missing.unwrap_or(0));
+
         let message = if let Some(missing) = missing {
             self.counts.missing += missing;
             format!("{missing} entries between {gap_start} and {gap_end} were deleted before they were read")
@@ -317,6 +335,7 @@ impl<'a> Tailer<'a> {
         } else {
             None
         };
+
         match (newest_time, &self.position.cursor) {
             (None, _) => self.warn_once(
                 format!("{READ_CONTEXT}: no entries"),
@@ -345,6 +364,7 @@ impl<'a> Tailer<'a> {
                 needs_newer_systemd.then_some(hint),
             );
         }
+
         if diagnostics.is_damaged {
             let hint = "journalctl --verify lists the files";
             self.warn_once(

@@ -42,11 +42,13 @@ impl Client {
         let Some(export_version) = export_version.filter(|version| !version.is_empty()) else {
             return Ok(());
         };
+
         let status: Value = self.api.query(&self.request("GET", "status"))?;
         let server_version = str_field(&status["version"], "number");
         if parse_version(export_version) <= parse_version(server_version) || server_version.is_empty() {
             return Ok(());
         }
+
         let reason =
             format!("the objects are from version {export_version}, but the server is {server_version}");
         Err(Error::invalid(format!("asking {}", self.api.url_of("")), reason).hint(NEWER_EXPORT_HINT))
@@ -71,6 +73,7 @@ impl Client {
                 Err(http_client::Error::Status { status: 400, retry_after: None, text: export_text })
             }
         })?;
+
         let Some(export_text) = export_text else { return Ok(None) };
         let lines =
             export_text.lines().filter(|line| !line.trim().is_empty()).map(serde_json::from_str::<Value>);

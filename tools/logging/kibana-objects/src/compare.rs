@@ -25,6 +25,7 @@ pub(crate) fn is_same(live: &Value, desired: &Value) -> bool {
     if str_field(desired, "type") == VIEW_TYPE {
         return is_same_view(live, desired);
     }
+
     // A migration adds fields. After one, only the digest in the mark identifies the version that was
     // written.
     let is_written_from_desired =
@@ -78,6 +79,7 @@ pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
             merged_object["attributes"][name] = value.clone();
         }
     }
+
     merged_object
 }
 

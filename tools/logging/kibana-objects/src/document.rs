@@ -108,6 +108,7 @@ fn decode(root: &Field) -> Option<Document> {
     let searches = keys.optional_or("searches", BTreeMap::new(), |field| {
         decode_map(field, |field| decode_search(field, &view_names))
     });
+
     let dashboards = keys.optional_or("dashboards", BTreeMap::new(), |field| {
         decode_map(field, |field| decode_dashboard(field, &view_names, &search_names))
     });
@@ -235,6 +236,7 @@ fn decode_panel(field: &Field, views: &[String], searches: &[String]) -> Option<
         Some("number") => 12,
         _ => 24,
     };
+
     let width = keys.optional_or("width", default_width, |field| field.one_of(&PANEL_WIDTHS));
     let content = match kind? {
         "lines" => keys.required("search", |field| one_of(field, searches)).map(PanelContent::SavedSearch),
@@ -252,6 +254,7 @@ fn decode_chart(field: &Field, keys: &mut MappingReader, kind: &str, views: &[St
         }
         Some(title)
     });
+
     let events = decode_event_query(field, keys, views);
     let measure = keys.optional_or("measure", Measure::Count, Field::parse);
     let kind = match kind {

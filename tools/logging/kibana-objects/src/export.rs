@@ -18,11 +18,13 @@ pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
         objects.iter().position(|object| object["exportedCount"].is_number()).map(|n| objects.remove(n));
     let mut objects: Vec<_> = objects.into_iter().map(from_wire).collect();
     objects.sort_by_key(name);
+
     let dashboard_exists = |title: &&String| objects.iter().any(|object| is_dashboard_titled(object, title));
     let unknown_titles: Vec<_> = titles.iter().filter(|title| !dashboard_exists(title)).collect();
     for title in &unknown_titles {
         cli::warn(format!("there is no dashboard `{title}`"));
     }
+
     let selected_names = reachable_names(&objects, titles);
     for missing_name in
         summary.iter().flat_map(|summary| array_items(&summary["missingReferences"])).map(name)
@@ -35,6 +37,7 @@ pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
             cli::warn(format!("{} refers to {missing_name}, which does not exist", name(referrer)));
         }
     }
+
     for object in objects.iter().filter(|object| selected_names.contains(&name(object))) {
         out.write(format!("{}\n", to_wire(&without_usage_data(object))).as_bytes())?;
     }
@@ -58,6 +61,7 @@ fn reachable_names(objects: &[Value], titles: &[String]) -> BTreeSet<String> {
             pending_names.extend(references(object));
         }
     }
+
     visited_names
 }
 
@@ -68,6 +72,7 @@ pub(crate) fn without_usage_data(object: &Value) -> Value {
     if str_field(&object, "type") != VIEW_TYPE {
         return object;
     }
+
     for attribute in ["fields", "fieldAttrs"] {
         let parsed_attribute = object["attributes"][attribute]
             .as_str()
@@ -78,6 +83,7 @@ pub(crate) fn without_usage_data(object: &Value) -> Value {
             Value::Object(fields) => fields.values_mut().collect(),
             _ => continue,
         };
+
         let mut is_customized = false;
         for field in entries.into_iter().filter_map(Value::as_object_mut) {
             field.shift_remove("count");
@@ -85,6 +91,7 @@ pub(crate) fn without_usage_data(object: &Value) -> Value {
             is_customized |= field.get("scripted") == Some(&Value::Bool(true))
                 || attribute == "fieldAttrs" && !field.is_empty();
         }
+
         let attributes = &mut object["attributes"];
         if is_customized {
             attributes[attribute] = fields.to_string().into();
@@ -92,6 +99,7 @@ pub(crate) fn without_usage_data(object: &Value) -> Value {
             attributes.shift_remove(attribute);
         }
     }
+
     object
 }
 
@@ -106,6 +114,7 @@ mod tests {
             without_usage_data(&json!({"type": VIEW_TYPE, "id": "v", "attributes": attributes}))["attributes"]
                 .clone()
         };
+
         let cached_fields = r#"[{"name":"a","scripted":false,"count":3}]"#;
         assert_eq!(view(cached_fields, r#"{"a":{"count":7}}"#), json!({"title": "l-*"}));
         let scripted_fields = r#"[{"name":"a","scripted":true,"count":3}]"#;

@@ -50,6 +50,7 @@ pub(crate) fn refuse_copied(
             }
         }
     }
+
     refuse_dependents(objects, &mut refused_changes);
     Ok(refused_changes)
 }
@@ -82,6 +83,7 @@ pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<RefusedChan
     if objects.is_empty() {
         return Ok(refused_changes);
     }
+
     let report = client.import(&objects)?;
     refused_changes.extend(array_items(&report["errors"]).map(parse_import_error));
     for reverted in revert_redirected(client, &report, &objects, &objects_before)? {
@@ -89,6 +91,7 @@ pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<RefusedChan
             refused_changes.push(reverted);
         }
     }
+
     // After an error the server may have written the other objects, or none at all.
     for object in objects.iter().filter(|_| report["success"] != true) {
         if !is_refused(&refused_changes, object)
@@ -125,6 +128,7 @@ fn revert_redirected(
         };
         refused_changes.push(RefusedChange { name: name(import_result), reason, fix });
     }
+
     let redirected_count = refused_changes.len();
     refuse_dependents(objects, &mut refused_changes);
     let mut replaced_objects = Vec::new();
@@ -134,6 +138,7 @@ fn revert_redirected(
             _ => client.delete(&dependent.name)?,
         }
     }
+
     if !replaced_objects.is_empty() {
         client.import(&replaced_objects)?;
     }
@@ -158,6 +163,7 @@ fn parse_import_error(error: &Value) -> RefusedChange {
         .copied()
         .collect::<Vec<_>>()
         .join(": ");
+
     let fix = match str_field(cause, "type") {
         "missing_references" => Some("create what it refers to first"),
         "unsupported_type" => Some("this server has no such objects: take it out of the file"),

@@ -214,6 +214,7 @@ fn reconcile(command: &ObjectCommand<ReconcileOptions>, out: &mut Out) -> cli::R
         }
         ObjectCommand::Undo { .. } => None,
     };
+
     // The input is read before the store is opened, and the store needs its objects and owner.
     let loaded_objects = RefCell::new(DesiredObjects::default());
     let open_store = |options: &ReconcileOptions, limits: &RunContext| {
@@ -264,5 +265,6 @@ fn read_desired_objects(input: &Input, space: Option<&str>) -> cli::Result<Desir
     if desired_objects.objects.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "there are no views, searches or dashboards"));
     }
+
     Ok(desired_objects)
 }

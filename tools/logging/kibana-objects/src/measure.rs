@@ -47,11 +47,13 @@ impl FromStr for Measure {
         if text == "count" {
             return Ok(Self::Count);
         }
+
         let parts = text.strip_suffix(')').and_then(|text| text.split_once('('));
         let measure = parts.and_then(|(function, field)| {
             let (_, aggregation) = AGGREGATIONS.iter().find(|(name, _)| *name == function.trim())?;
             Some(Self::Field { aggregation, field: field.trim().to_owned() })
         });
+
         measure
             .filter(|measure| !matches!(measure, Self::Field { field, .. } if field.is_empty()))
             .ok_or_else(|| {

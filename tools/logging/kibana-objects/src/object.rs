@@ -66,6 +66,7 @@ pub(crate) fn from_wire(mut object: Value) -> Value {
     if let Some(fields) = object.as_object_mut() {
         fields.retain(|name, _| !VOLATILE_FIELDS.contains(&name.as_str()));
     }
+
     for_each_json_attribute(&mut object["attributes"], &|value| {
         if let Some(Ok(content)) = value.as_str().map(serde_json::from_str::<Value>)
             && (content.is_object() || content.is_array())
@@ -140,6 +141,7 @@ pub(crate) fn normalize(object: &Value) -> Value {
     if let Some(description) = attributes["description"].as_str() {
         attributes["description"] = Mark::split(description).0.into();
     }
+
     // The server refreshes the field lists and counts each field's use, so they are not content.
     for key in ["fields", "fieldAttrs"] {
         remove_key(&mut attributes, key);
@@ -147,6 +149,7 @@ pub(crate) fn normalize(object: &Value) -> Value {
     if attributes["description"].is_null() {
         remove_key(&mut attributes, "description");
     }
+
     let references: BTreeSet<_> = references.into_iter().map(name).collect();
     json!({"attributes": attributes, "references": references})
 }
@@ -165,6 +168,7 @@ fn normalize_panel(panel: &mut Value, references: &[&Value]) {
         panel["shows"] = name(target).into();
         remove_key(panel, "type");
     }
+
     for name in &["panelRefName", "panelIndex", "version"] {
         remove_key(panel, name);
     }
@@ -183,6 +187,7 @@ fn flatten_first_tab(attributes: &mut Value) {
     for (name, value) in first_tab["attributes"].as_object().into_iter().flatten() {
         attributes[name] = value.clone();
     }
+
     if is_only_tab {
         remove_key(attributes, "tabs");
     }

@@ -50,8 +50,10 @@ pub(crate) fn objects(document: &Document, space: Option<&str>) -> Vec<Value> {
         });
         charts.chain([renderer.dashboard(name, dashboard)])
     });
+
     let mut objects: Vec<_> = views.chain(searches).chain(dashboards).collect();
     let token = document_token(document, space);
+
     // A view has no description.
     for object in objects.iter_mut().filter(|object| str_field(object, "type") != VIEW_TYPE) {
         Mark::stamp(object, &document.name, &token);
@@ -110,6 +112,7 @@ impl Renderer<'_> {
             };
             json!({"name": format!("panel_{n}"), "type": kind, "id": id})
         });
+
         let attributes = json!({
             "title": dashboard.title, "description": dashboard.description.as_deref().unwrap_or_default(),
             "panelsJSON": layout_panels(&dashboard.panels),
@@ -142,6 +145,7 @@ fn layout_panels(panels: &[Panel]) -> Vec<Value> {
 y += row_height;
 row_height = 0;
         }
+
         let height = panel_height(panel);
         let grid_data = json!({"x": x, "y": y, "w": panel.width, "h": height, "i": n.to_string()});
         x += panel.width;

@@ -15,6 +15,7 @@ pub(crate) fn parse(input: &str) -> Result<Vec<Value>, Vec<String>> {
         if object["exportedCount"].is_number() {
             continue;
         }
+
         let is_object =
             object["attributes"].is_object() && object["type"].is_string() && object["id"].is_string();
         if !is_object {
@@ -25,11 +26,13 @@ pub(crate) fn parse(input: &str) -> Result<Vec<Value>, Vec<String>> {
         }
         objects.push(from_wire(object));
     }
+
     let names: BTreeSet<_> = objects.iter().map(name).collect();
     let mut problems = Vec::new();
     if names.len() < objects.len() {
         problems.push("an object occurs twice".to_owned());
     }
+
     for object in &objects {
         let missing_references =
             array_items(&object["references"]).map(name).filter(|reference| !names.contains(reference));
@@ -38,6 +41,7 @@ pub(crate) fn parse(input: &str) -> Result<Vec<Value>, Vec<String>> {
             format!("{} ({title}) refers to {reference}, which does not exist", name(object))
         }));
     }
+
     if problems.is_empty() { Ok(objects) } else { Err(problems) }
 }
 

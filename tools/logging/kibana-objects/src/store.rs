@@ -74,6 +74,7 @@ impl Store {
         let objects: Vec<_> = objects.iter().collect();
         let cache = import::read_live_objects(&client, &objects)?;
         let blocked_by_copies = import::refuse_copied(&client, &objects, &cache)?;
+
         Ok(Self {
             client,
             owner,
@@ -92,6 +93,7 @@ impl Store {
         for kind in REFERRING_TYPES {
             referring_objects.extend(self.client.list_objects(kind)?);
         }
+
         let mut unused_names: BTreeSet<_> = names.iter().map(|name| (*name).to_owned()).collect();
         let mut refused_changes = Vec::new();
         while let Some((used_name, referrer)) = referring_objects
@@ -110,6 +112,7 @@ impl Store {
                 fix: Some("change or delete that object first".to_owned()),
             });
         }
+
         for name in names.iter().filter(|name| unused_names.contains(**name)) {
             self.client.delete(name)?;
         }
@@ -212,12 +215,14 @@ impl ObjectServer for Store {
                     .map_or_else(|| object.clone(), |live| compare::merge(live, object)),
             )
         };
+
         let objects_to_write: Vec<_> = changes.iter().filter_map(object_to_write).collect();
         let names_to_remove: Vec<_> = changes
             .iter()
             .filter(|change| change.object.is_none())
             .map(|change| change.name.as_str())
             .collect();
+
         let mut refused_changes = import::run(&self.client, &objects_to_write.iter().collect::<Vec<_>>())?;
         if !refused_changes.is_empty() {
             // The old versions of the rejected objects may still refer to the objects that would be removed.
@@ -230,6 +235,7 @@ impl ObjectServer for Store {
         } else if !names_to_remove.is_empty() {
             refused_changes = self.delete_unused(&names_to_remove)?;
         }
+
         Ok(refused_changes)
     }
 
@@ -242,6 +248,7 @@ impl ObjectServer for Store {
             .map(name)
             .filter(|name| desired.iter().all(|object| object.name != *name))
             .collect();
+
         // Sorting by name puts dashboards before the searches and visualizations that they show.
         names.sort();
         if !self.prune && !names.is_empty() {

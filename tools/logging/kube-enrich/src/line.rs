@@ -33,6 +33,7 @@ fn from_last_fields(line: &[u8]) -> Option<PodRef<'_>> {
         str::from_utf8(value).ok()
     };
     let container = take(CONTAINER)?;
+
     let uid = take(UID)?;
     let name = take(NAME)?;
     let namespace = take(NAMESPACE)?;
@@ -56,10 +57,12 @@ fn from_any_fields(line: &[u8]) -> Option<PodRef<'_>> {
             ("fluent.tag", _) => tag = plain_text(value),
             _ => {}
         }
+
         if key.starts_with("kubernetes.") {
             present.push(key);
         }
     });
+
     fields.ok()?;
     let mut other = from_tag(tag).unwrap_or_default();
     _ = ndjson::for_each_field(nested.as_bytes(), |key, value| match key.as_plain_str() {
@@ -70,6 +73,7 @@ fn from_any_fields(line: &[u8]) -> Option<PodRef<'_>> {
         Some("labels") => present.push("kubernetes.labels"),
         _ => {}
     });
+
     let either = |own, other| if str::is_empty(own) { other } else { own };
     let pod = PodRef {
         namespace: either(pod.namespace, other.namespace),
@@ -94,6 +98,7 @@ fn from_tag(tag: &str) -> Option<PodRef<'_>> {
     let [first, second, last] = tag.strip_suffix(".log")?.split('_').collect::<Vec<_>>()[..] else {
         return None;
     };
+
     if let Some((_, name)) = first.split_once(".containers.") {
         return Some(PodRef {
             namespace: second,
@@ -102,6 +107,7 @@ fn from_tag(tag: &str) -> Option<PodRef<'_>> {
             ..PodRef::default()
         });
     }
+
     let namespace = first.split_once(".pods.")?.1;
     let mut parts = last.split('.');
     Some(PodRef { namespace, name: second, uid: parts.next()?, container: parts.next()?, present: None })
@@ -127,6 +133,7 @@ pub(crate) fn write_enriched(line: &[u8], pod: &PodRef, metadata: &str, rows: &m
             {
                 append(key, &format!("\"{value}\""));
             }
+
             _ = ndjson::for_each_field(format!("{{{metadata}}}").as_bytes(), |key, value| match value {
                 Value::Text(text) => append(&key.decode(), text.quoted()),
                 Value::Object(object) => append(&key.decode(), object),
@@ -134,6 +141,7 @@ pub(crate) fn write_enriched(line: &[u8], pod: &PodRef, metadata: &str, rows: &m
             });
         }
     }
+
     rows.extend_from_slice(b"}\n");
 }
 
@@ -158,6 +166,7 @@ mod tests {
             let pod = pod_of(event.as_bytes()).unwrap();
             assert_eq!([pod.namespace, pod.name, pod.uid, pod.container], ["shop", "web.0", uid, "a-b"]);
         }
+
         assert_eq!(pod_of(br#"{"app":{"kubernetes.pod.uid":"7-a"},"fluent.tag":"app.web"}"#), None);
     }
 
@@ -168,6 +177,7 @@ mod tests {
             write_enriched(line, &pod_of(line).unwrap(), r#""kubernetes.labels":{"a":"b"}"#, &mut rows);
             String::from_utf8(rows).unwrap()
         };
+
         let expected = concat!(
             r#"{"message":"}","kubernetes.pod.uid": "7-a","n":1.50,"kubernetes.labels":{"a":"b"}}"#,
             "\n"

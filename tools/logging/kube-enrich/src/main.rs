@@ -113,6 +113,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut enricher =
         Enricher { args, client: args.cluster.client()?, rows: Vec::new(), counts: Counts::default() };
     watch::start(args.cluster.clone(), Arc::clone(&cache), Arc::clone(&stop));
+
     if args.watch_only {
         watch::lock(&cache).refresh(&enricher.client);
         while !stop.sleep(SAVE_INTERVAL) {
@@ -125,6 +126,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         return Ok(Answer::Yes);
     }
+
     let enrich_result = enricher.enrich_all(&cache, &stop, out);
     out.write_rows(&enricher.rows)?;
     enrich_result?;
@@ -167,6 +169,7 @@ impl Enricher<'_> {
             if !has_more {
                 return lines.unterminated_line().map_or(Ok(()), |line| self.enrich_line(&line, &mut pods));
             }
+
             pods.save()?;
             drop(pods);
             let is_idle = !lines.input().is_ready();
@@ -177,6 +180,7 @@ impl Enricher<'_> {
             if is_idle {
                 out.flush()?;
             }
+
             if out.is_closed() {
                 return Ok(());
             }
@@ -187,6 +191,7 @@ impl Enricher<'_> {
         if line.is_too_long() {
             return Err(Error::invalid(format!("reading line {}", line.number), "it is longer than 16 MiB"));
         }
+
         let Some(mut pod) = line::pod_of(line.bytes) else {
             self.rows.extend_from_slice(line.bytes);
             self.rows.push(b'\n');
@@ -194,6 +199,7 @@ impl Enricher<'_> {
         };
         let (uid, cached) = pods.find(&pod, &self.client).unzip();
         pod.uid = uid.unwrap_or(pod.uid);
+
         let is_annotated = |container: &String| container == "*" || container == pod.container;
         let excluded_containers =
             if self.args.exclude_annotated { cached.map(|pod| &pod.excluded_containers) } else { None };
@@ -203,6 +209,7 @@ impl Enricher<'_> {
             self.counts.excluded += 1;
             return Ok(());
         }
+
         *(if cached.is_some() { &mut self.counts.known } else { &mut self.counts.unknown }) += 1;
         line::write_enriched(line.bytes, &pod, cached.map_or("", |cached| &cached.fields), &mut self.rows);
         Ok(())

@@ -22,12 +22,14 @@ pub(crate) fn render_fields(pod: &Pod, labels: &[String]) -> String {
             if ["pod", "namespace", "container", "labels"].contains(&kind.as_str()) { "owner." } else { "" };
         fields.insert(format!("kubernetes.{prefix}{kind}.name"), name.into());
     }
+
     let selected_labels = pod_labels.iter().filter(|(label, _)| labels.is_empty() || labels.contains(label));
     let selected_labels: Map<_, _> =
         selected_labels.map(|(label, text)| (label.clone(), text.as_str().into())).collect();
     if !selected_labels.is_empty() {
         fields.insert("kubernetes.labels".to_owned(), selected_labels.into());
     }
+
     let fields_json = serde_json::Value::from(fields).to_string();
     fields_json[1..fields_json.len() - 1].to_owned()
 }
@@ -65,6 +67,7 @@ pub(crate) fn formats(pod: &Pod) -> PodFormats {
             formats.entry(container).or_default().multiline_start = Some(value.clone());
         }
     }
+
     formats
 }
 

@@ -86,12 +86,15 @@ impl PodCache {
             }
             (saved, _) => saved?.unwrap_or_default(),
         };
+
         let selection = (args.node.clone(), args.labels.clone());
         let is_other_selection = cached.selection.as_ref().is_some_and(|saved| *saved != selection);
+
         // After the clock was set back, the age of the cache is unknown.
         if is_other_selection || cached.refreshed_at > unix_time() {
             cached.refreshed_at = 0;
         }
+
         cached.selection = Some(selection);
         let node = args.node.as_ref().map(|node| http_client::percent_encode(node, ""));
         let mut cache = Self {
@@ -119,6 +122,7 @@ impl PodCache {
         let age = unix_time().saturating_sub(self.cached.refreshed_at);
         let is_worth_asking =
             || age >= RETRY_INTERVAL_SECS || !self.cached.has_failed && !self.cached.missing.contains(key);
+
         // The server knows a pod before it logs, so one request answers for all events that were read before it.
         if age >= CACHE_TTL_SECS && !self.is_watched
             || !is_known(self) && !self.is_listed_for_input && is_worth_asking()
@@ -128,6 +132,7 @@ impl PodCache {
         if !is_known(self) && !self.cached.missing.contains(key) {
             self.is_dirty = self.cached.missing.insert(key.to_owned());
         }
+
         let uid = self.uids_by_name.get(key).map_or(key, String::as_str);
         self.cached.pods.get_key_value(uid).map(|(uid, pod)| (uid.as_str(), pod))
     }
@@ -142,6 +147,7 @@ impl PodCache {
         self.is_listed_for_input = true;
         self.is_dirty = true;
         self.cached.missing.clear();
+
         let pods = match result {
             Ok(pods) => pods,
             Err(error) => {
@@ -154,6 +160,7 @@ impl PodCache {
                 "the API server has no pods there; is --node the node's name?".to_owned(),
             );
         }
+
         for label in self.labels.clone() {
             if !pods.is_empty() && !pods.iter().any(|pod| pod.metadata.labels.contains_key(&label)) {
                 self.warn_once(&format!("label {label}"), format!("no pod has the label {label}"));
@@ -174,6 +181,7 @@ impl PodCache {
             formats: metadata::formats(pod),
         };
         self.uids_by_name.insert(entry.name.clone(), pod.metadata.uid.clone());
+
         // The kubelet uses the hash of the manifest as the UID of a static pod.
         let hash = pod.metadata.annotations.get("kubernetes.io/config.hash");
         self.cached
@@ -187,11 +195,13 @@ impl PodCache {
         let times = self.cached.pods.values().map(|entry| entry.last_seen_at);
         let mut old_times: Vec<_> = times.filter(|time| time + DELETED_POD_RETENTION_SECS < now).collect();
         old_times.sort_unstable();
+
         let newest_dropped_time = old_times.iter().nth_back(MAX_OLD_PODS).copied();
         self.cached.pods.retain(|_, entry| {
             entry.last_seen_at + OLD_POD_RETENTION_SECS >= now
                 && Some(entry.last_seen_at) > newest_dropped_time
         });
+
         let mut pods: Vec<_> = self.cached.pods.iter().collect();
         // Of the pods that had one name, the latest counts.
         pods.sort_by_key(|(_, entry)| entry.last_seen_at);
@@ -209,6 +219,7 @@ impl PodCache {
         if !self.is_dirty {
             return Ok(());
         }
+
         // Other runs share the file, and may have seen pods that are gone by now.
         let saved: Option<CachedPods> = self.state.load_unlocked(STATE_VERSION).unwrap_or_default();
         for (uid, pod) in saved
@@ -218,12 +229,14 @@ impl PodCache {
         {
             self.cached.pods.entry(uid).or_insert(pod);
         }
+
         self.forget_deleted_pods(self.cached.refreshed_at);
         match self.state.save(STATE_VERSION, &self.cached) {
             // On a full disk, the delivery of this batch is what makes room.
             Err(error) if cli::is_unattended() => self.warn_once("state", error.to_string()),
             result => result?,
         }
+
         self.is_dirty = false;
         Ok(())
     }

@@ -56,6 +56,7 @@ impl<R: Read> BlockReader<R> {
         let remaining = None;
         let has_started = false;
         let returned_bytes = 0;
+
         Self {
             input,
             input_name,
@@ -82,6 +83,7 @@ impl<R: Read> BlockReader<R> {
                     None
                 };
         }
+
         if self.remaining_block_bytes == Some(0) {
             let Some(header) = self.read_record()? else { return Ok(None) };
             self.header = header;
@@ -90,10 +92,12 @@ impl<R: Read> BlockReader<R> {
                 return Ok(Some((&self.header, &[])));
             }
         }
+
         let length = self.buffer_lines()?;
         if length == 0 {
             return Ok(None);
         }
+
         let lines = &self.buffer[self.unread_start..self.unread_start + length];
         self.unread_start += length;
         self.returned_bytes = length as u64;
@@ -114,6 +118,7 @@ impl<R: Read> BlockReader<R> {
                 self.unread_start += length + 1;
                 return Ok(Some(header));
             }
+
             let is_truncated = !buffered_bytes.is_empty();
             if !self.fill_buffer()? {
                 return if is_truncated { Err(self.length_mismatch_error()) } else { Ok(None) };
@@ -133,6 +138,7 @@ impl<R: Read> BlockReader<R> {
             if lines.len() == remaining || lines.len() >= MAX_LINE_BYTES {
                 return Ok(lines.len());
             }
+
             if let Some(end) = memchr::memrchr(b'\n', lines) {
                 return Ok(end + 1);
             }
@@ -159,6 +165,7 @@ impl<R: Read> BlockReader<R> {
         if self.buffer.len() < self.unread_end + READ_BYTES {
             self.buffer.resize(self.unread_end + READ_BYTES, 0);
         }
+
         loop {
             match self.input.read(&mut self.buffer[self.unread_end..]) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
@@ -185,6 +192,7 @@ mod tests {
                 self.0.read(&mut buffer[..step])
             }
         }
+
         let mut block_reader =
             BlockReader::new(SlowReader(text.as_bytes(), step), "it".to_owned(), "own".to_owned());
         let mut blocks: Vec<(String, u64, String)> = Vec::new();
@@ -198,6 +206,7 @@ mod tests {
                 None => blocks.push((header.path.clone(), header.offset, lines)),
             }
         }
+
         Ok(blocks)
     }
 
@@ -216,6 +225,7 @@ mod tests {
             record("b", 0, 4),
         ]
         .concat();
+
         for step in [1, 7, 100, 10_000] {
             let a = ("a".to_owned(), 5, format!("one\n{forged_record}"));
             let b = ("b".to_owned(), 0, "two\n".to_owned());

@@ -149,5 +149,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         )?;
         return Ok(cli::Answer::Yes);
     }
+
     if args.test { run::test(args, out) } else { run::run(args, out) }
 }

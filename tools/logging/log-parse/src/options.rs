@@ -59,6 +59,7 @@ impl FormatArgs {
         let compile = |(index, rule): (usize, &String)| {
             Rule::new(rule, &patterns).context(format!("reading rule {}", index + 1))
         };
+
         Ok(Options {
             rules: self.rules.iter().enumerate().map(compile).collect::<Result<_>>()?,
             multiline_start: self.multiline_start.clone(),
@@ -93,9 +94,11 @@ fn read_pods(path: &Path) -> HashMap<String, PodFormats> {
         #[serde(default)]
         formats: PodFormats,
     }
+
     if !path.exists() {
         return HashMap::new();
     }
+
     let context = format!("reading {}", path.display());
     let json = files::read_versioned(path, POD_STATE_VERSION).context(&context);
     let state = json.and_then(|json| serde_json::from_slice::<State>(&json).invalid(&context));

@@ -38,6 +38,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         (None, _) => None,
     };
+
     let mut rows = Vec::new();
     let parse_result = parse_all(args, &mut parser, &mut rows, out);
     match &checkpoint {
@@ -48,6 +49,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         // Without a checkpoint, write the unfinished events, so that a signal does not lose them.
         None => parser.flush(&mut rows),
     }
+
     out.write_rows(&rows)?;
     out.flush()?;
     parse_result.and_then(|()| report_counts(args, parser.counts()))
@@ -80,10 +82,12 @@ fn parse_all(args: &Args, parser: &mut LogParser, rows: &mut Vec<u8>, out: &mut 
                 out.write_rows(&std::mem::take(rows)).and_then(|()| out.flush())?;
             }
         }
+
         if out.is_closed() {
             return Ok(());
         }
     }
+
     Ok(())
 }
 
@@ -106,6 +110,7 @@ pub(crate) fn test(args: &Args, out: &mut Out) -> cli::Result {
             rows.clear();
         }
     }
+
     report_unread_times(parser.counts());
     Ok(Answer::from(is_all_recognized))
 }

@@ -14,6 +14,7 @@ pub(crate) fn decompress(mut file: File, temp_dir: &Path) -> io::Result<File> {
         io::copy(reader, &mut decompressed_file).map(|_| decompressed_file)
     };
     file.rewind()?;
+
     let input = BufReader::new(&file);
     match (&magic[..bytes_read], files::text::detect_compression(&magic[..bytes_read])) {
         (_, Some("gzip")) => copy(&mut flate2::bufread::MultiGzDecoder::new(input)),
@@ -46,6 +47,7 @@ mod tests {
             let mut file = decompress(File::open(dir.path().join("a.gz"))?, dir.path())?;
             file.rewind().and_then(|()| io::read_to_string(file))
         };
+
         let gzip_bytes = b"\x1f\x8b\x08\0\0\0\0\0\x02\x03\xcb\xcf\x4b\xe5\x02\0\x9f\xa8\x17\xf8\x04\0\0\0";
         assert_eq!(
             (read(gzip_bytes).unwrap().as_str(), read(b"BZh9 text").unwrap().as_str()),

@@ -57,12 +57,14 @@ impl Directories {
         let name = names::file_name(log);
         let mut files = Vec::new();
         files.extend(self.listed_file(Age::Current, log.to_owned()));
+
         let other_directories = rotated_dirs.iter().map(|other| patterns::resolve(directory.join(other)));
         for directory in std::iter::once(directory.to_owned()).chain(other_directories) {
             for (age, name) in self.listing(&directory).rotated.get(name).into_iter().flatten() {
                 files.extend(self.listed_file(age.clone(), directory.join(name)));
             }
         }
+
         for scheme in schemes {
             for path in self.paths_of(log, scheme) {
                 files.extend(self.listed_file(Age::Current, path).map(|file| ListedFile {
@@ -72,6 +74,7 @@ impl Directories {
                 }));
             }
         }
+
         let mut paths = BTreeSet::new();
         files.retain(|file| paths.insert(file.path.clone()));
         files.sort_by(|a, b| (&a.age, &a.path).cmp(&(&b.age, &b.path)));
@@ -88,9 +91,11 @@ impl Directories {
             nearby.extend(self.contents(&child).subdirectories.iter().cloned());
             nearby.push(child);
         }
+
         let siblings = directory.parent().map(|parent| self.contents(parent).subdirectories.clone());
         nearby
             .extend(siblings.into_iter().flatten().filter(|sibling| sibling != directory).take(MAX_SIBLINGS));
+
         let mut paths: Vec<_> = nearby
             .iter()
             .filter_map(|near| self.contents(near).files_by_identity.get(&identity).cloned())
@@ -113,6 +118,7 @@ impl Directories {
             directories.clone_from(&self.contents(parent).subdirectories);
             directories.retain(|directory| directory_shape(directory) == directory_shape(&scheme.directory));
         }
+
         let paths =
             directories.iter().flat_map(|directory| self.names_with_prefix(directory, scheme.prefix()));
         paths.filter(|path| scheme.matches(log, names::file_name(path))).collect()
@@ -138,6 +144,7 @@ impl Directories {
             Err(error) if error.kind() != io::ErrorKind::NotFound => self.errors.push((path, error)),
             _ => {}
         }
+
         None
     }
 
@@ -156,6 +163,7 @@ impl Directories {
                 }
                 listing.names.insert(name);
             }
+
             Rc::new(listing)
         };
         Rc::clone(self.listings.entry(directory.to_owned()).or_insert_with(read))
@@ -180,6 +188,7 @@ impl Directories {
                     _ => {}
                 }
             }
+
             Rc::new(contents)
         };
         Rc::clone(self.contents.entry(directory.to_owned()).or_insert_with(read))

@@ -18,6 +18,7 @@ pub(crate) fn list_files(
 ) -> Vec<Option<Vec<ListedFile>>> {
     add_new_logs(logs, paths);
     let mut files = vec![None; logs.len()];
+
     // The log of each rotated file. A log's name is shorter than those of its rotated files.
     let mut owners: HashMap<PathBuf, usize> = HashMap::new();
     let mut order: Vec<_> = (0..logs.len()).collect();
@@ -27,6 +28,7 @@ pub(crate) fn list_files(
         if owners.contains_key(&log.path) {
             continue;
         }
+
         let mut listed = directories.files_of(&log.path, rotated_dirs, &log.schemes);
         if log.learn_schemes(&listed, directories, temp_dir) {
             listed = directories.files_of(&log.path, rotated_dirs, &log.schemes);
@@ -37,6 +39,7 @@ pub(crate) fn list_files(
         }
         files[index] = Some(listed);
     }
+
     for index in 0..logs.len() {
         let owner = owners.get(&logs[index].path).filter(|owner| !owners.contains_key(&logs[**owner].path));
         if let Some(Ok([owner, log])) = owner.map(|owner| logs.get_disjoint_mut([*owner, index])) {
@@ -53,11 +56,13 @@ fn add_new_logs(logs: &mut Vec<Log>, paths: &BTreeSet<PathBuf>) {
     if new_paths.peek().is_none() {
         return;
     }
+
     // A log that is no longer found may be found under the same name in another directory.
     let mut unmatched: HashMap<String, Vec<usize>> = HashMap::new();
     for (index, log) in logs.iter().enumerate().filter(|(_, log)| !paths.contains(&log.path)) {
         unmatched.entry(names::file_name(&log.path).to_owned()).or_default().push(index);
     }
+
     for path in new_paths {
         let moved = unmatched.get_mut(names::file_name(path)).and_then(|indices| {
             let position = indices.iter().position(|index| logs[*index].has_moved_to(path))?;

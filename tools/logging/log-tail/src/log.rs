@@ -143,6 +143,7 @@ impl Log {
         for segment in &mut self.segments {
             segment.name = None;
         }
+
         let indices: HashMap<Inode, usize> = self.identities().zip(0..).collect();
         let index_of = |file: &ListedFile| indices.get(&file.inode.identity()).copied();
         let mut unmatched_files = Vec::new();
@@ -166,6 +167,7 @@ impl Log {
                 _ => unmatched_files.push(file),
             }
         }
+
         // An unread segment matches many files, so handle its own file first.
         unmatched_files
             .sort_by_key(|file| !index_of(file).is_some_and(|i| self.segments[i].is_unread_in(&file.inode)));
@@ -184,6 +186,7 @@ impl Log {
                 scan.adopt(found).unwrap_or_else(|error| on_error(&scan.log.path, &error));
             }
         }
+
         let paths: HashSet<_> = files.iter().map(|file| file.path.as_path()).collect();
         for (listed, id_seed) in unmatched_files.into_iter().zip(id_seeds) {
             // Skip a compressed file while its original exists, because compression has not finished.
@@ -191,9 +194,11 @@ impl Log {
             if original != listed.path && paths.contains(original.as_path()) {
                 continue;
             }
+
             let name = Some(listed.path.clone());
             let is_current = listed.age == Age::Current;
             let id_seed = if listed.predates_log { None } else { Some(id_seed.as_str()) };
+
             match File::open(&listed.path)
                 .and_then(|file| scan.adopt(FoundFile { file, name, is_current, id_seed }))
             {
@@ -201,10 +206,12 @@ impl Log {
                 _ => {}
             }
         }
+
         if let Some(current) = self.segments.iter().rfind(|segment| segment.name.as_ref() == Some(&self.path))
         {
             self.current_id.clone_from(&current.id);
         }
+
         self.losses.changed_files += u64::from(self.update_completeness());
         self.release_files(options);
         if options.closes_quiet_files {
@@ -264,6 +271,7 @@ impl Log {
             segment.detach_file();
             self.losses.truncations += 1;
         }
+
         segment.id.clone()
     }
 
@@ -274,6 +282,7 @@ impl Log {
         for segment in self.segments.iter_mut().filter(|segment| segment.name.is_none()) {
             _ = segment.measure();
         }
+
         let mut deleted_bytes = self.deleted_bytes();
         for segment in self.segments.iter_mut().filter(|segment| segment.name.as_ref() != Some(&self.path)) {
             let is_deleted = segment.name.is_none();
@@ -286,6 +295,7 @@ impl Log {
             {
                 segment.file = None;
             }
+
             let is_given_up =
                 segment.file.is_none() && (options.is_last || segment.is_idle_for(DELETED_IDLE_TIMEOUT));
             if is_deleted && is_given_up {
@@ -295,10 +305,12 @@ impl Log {
                     std::mem::take(&mut segment.is_awaited) && !segment.is_detached() && !segment.is_complete,
                 );
             }
+
             if is_deleted && (is_given_up || segment.file.is_some()) {
                 self.losses.changed_files += u64::from(!std::mem::replace(&mut segment.is_gone, true));
             }
         }
+
         let mut excess_segments = self
             .segments
             .iter()
@@ -369,6 +381,7 @@ impl Log {
             let is_complete = flush_partial || (has_newer_data || segment.name.is_none()) && is_quiet;
             let outcome =
                 segment.read_lines(buffer, is_complete).map_err(|error| self.read_error = Some(error));
+
             match outcome.unwrap_or(ReadOutcome::Pending) {
                 // Each line gets a record, since the IDs of events are made from offsets in the file.
                 ReadOutcome::Lines { start, end, offset, encoding: Encoding::Utf16 { big_endian } } => {
@@ -403,6 +416,7 @@ impl Log {
                 }
             }
         }
+
         Ok(emitted_bytes >= max_bytes)
     }
 
@@ -423,6 +437,7 @@ impl Log {
         let segment = &mut self.segments[index];
         let (file, name, inode) = segment.detach_file();
         self.losses.truncations += 1;
+
         if let Some(file) = file {
             let new_segment =
                 Segment::new(&format!("{} {:?}", segment.id, SystemTime::now()), file, inode, name);

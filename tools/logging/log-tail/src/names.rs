@@ -44,6 +44,7 @@ pub(crate) fn possible_logs(name: &str) -> Vec<(String, Age)> {
         index > 0 && bytes[index - 1].is_ascii_digit() && bytes.get(index).is_some_and(u8::is_ascii_digit)
     };
     let mut logs = Vec::new();
+
     for start in (0..bytes.len()).filter(|start| is_stamp_byte(&bytes[*start]) && !splits_number(*start)) {
         let longest = start + bytes[start..].iter().take(40).take_while(|byte| is_stamp_byte(byte)).count();
         for end in (start + 2..=longest).filter(|end| !splits_number(*end)) {
@@ -61,6 +62,7 @@ pub(crate) fn possible_logs(name: &str) -> Vec<(String, Age)> {
             logs.push(([&name[..start], suffix].concat(), age));
         }
     }
+
     logs
 }
 
@@ -154,6 +156,7 @@ mod tests {
         ] {
             assert_eq!(age(name, "app.log"), None, "{name}");
         }
+
         assert_eq!((age("1.log", "0.log"), age("app.log", "app.log.1")), (None, None));
     }
 

@@ -111,8 +111,10 @@ fn expand(
                 next_paths.push(base.join(component));
             }
         }
+
         paths = next_paths;
     }
+
     paths
 }
 
@@ -193,6 +195,7 @@ mod tests {
         ] {
             fs::write(path(name), "x\n").unwrap();
         }
+
         std::os::unix::fs::symlink(path("pods/a/web/0.log"), path("linked.log")).unwrap();
         let find = |pattern: &str| {
             excluding(&[]).find_logs(&path(pattern).display().to_string(), &mut |_, _| (), &mut |_, _| {
@@ -201,9 +204,11 @@ mod tests {
         };
         assert_eq!(find("pods/*/*/*.log*"), [path("pods/a/web/0.log")]);
         assert_eq!(find("**/?.log"), [path("pods/a/web/0.log")]);
+
         assert_eq!(find("*.log*"), [path("one.log"), path("pods/a/web/0.log")]);
         assert_eq!(find("pods/a/[0-9].txt"), [path("pods/a/7.txt")]);
         assert_eq!(find("pods/a/[x].txt"), [path("pods/a/[x].txt")]);
+
         // A path without wildcards is returned even if it does not exist yet.
         assert_eq!(find("later.log"), [path("later.log")]);
         assert!(find("nobody/*.log").is_empty());

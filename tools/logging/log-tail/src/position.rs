@@ -58,6 +58,7 @@ impl Position {
         if saturating_usize(self.offset) < HEAD_BYTES {
             self.head = crc32fast::hash(&data[..(overlap + bytes).min(HEAD_BYTES)]);
         }
+
         self.tail = tail_crc(overlap + bytes);
         self.offset += bytes as u64;
         true

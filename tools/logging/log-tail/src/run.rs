@@ -92,17 +92,21 @@ impl<'a> Tailer<'a> {
         let from_end = args.from == StartAt::End && saved_state.is_none();
         let mut state = saved_state.unwrap_or_default();
         let mut logs: Vec<_> = state.logs.drain(..).map(Log::restored).collect();
+
         // A directory may have become a link to another disk.
         for log in &mut logs {
             log.path = patterns::resolve(std::mem::take(&mut log.path));
         }
+
         let mut paths = HashSet::new();
         logs.retain(|log| !args.selection.excludes(&log.path) && paths.insert(log.path.clone()));
         let state_file = args.state.as_deref().zip(lock);
         state.logs = logs;
+
         let sink =
             Sink::open(&args.into, out, cli::Out::write, state_file, &state, &stop, args.until.is_none())?;
         let host = cli::host_name(args.host.as_deref())?;
+
         Ok(Self {
             args,
             host,
@@ -144,19 +148,23 @@ impl<'a> Tailer<'a> {
         // With a state file, an unterminated last line is left for the next run.
         let flush_partial = until_end && self.args.state.is_none();
         self.scan(false);
+
         // Save the position immediately, or the next run would start at the end again and skip the lines in between.
         if std::mem::take(&mut self.from_end) {
             self.sink.save(&self.state)?;
         }
+
         let known_inodes = self.state.logs.iter().flat_map(Log::identities).collect();
         self.scanner
             .start(self.args.selection.clone(), known_inodes, &self.stop)
             .context("watching folders")?;
+
         let mut scanned_at = Some(Instant::now());
         let mut metrics_written_at = Instant::now();
         let mut buffer = Vec::new();
         let mut is_last = false;
         let mut events = ReadFlags::empty();
+
         loop {
             let is_due =
                 scanned_at.is_none_or(|scanned_at| self.needs_scan && scanned_at.elapsed() >= SCAN_INTERVAL);
@@ -164,6 +172,7 @@ impl<'a> Tailer<'a> {
                 self.scan(is_last);
                 scanned_at = Some(Instant::now());
             }
+
             // While the sink is full, scanning continues, so that no file is deleted unnoticed.
             let backlog = if self.sink.has_capacity() {
                 self.read_logs(&mut buffer, flush_partial)?
@@ -171,6 +180,7 @@ impl<'a> Tailer<'a> {
                 self.measure_logs().map(|()| Backlog::Deferred)?
             };
             let has_more = backlog == Backlog::Ready;
+
             // Checking a closed file opens it, which is the next event. The scans check those.
             if events.intersects(ReadFlags::OPEN | ReadFlags::CLOSE_WRITE) && !self.closes_quiet_files {
                 events = ReadFlags::empty();
@@ -180,6 +190,7 @@ impl<'a> Tailer<'a> {
                 self.losses.bytes += loss.bytes;
                 self.state.last_loss.add(loss.bytes);
             }
+
             self.sink.report_pause();
             self.sink.flush(&self.state)?;
             if metrics_written_at.elapsed() >= METRICS_INTERVAL {
@@ -189,6 +200,7 @@ impl<'a> Tailer<'a> {
             if self.stop.is_requested() || !self.sink.is_open() || !has_more && self.sink.has_failed() {
                 return Ok(());
             }
+
             if until_end && !has_more && self.sink.has_capacity() {
                 if is_last {
                     return self.finish();
@@ -238,16 +250,19 @@ impl<'a> Tailer<'a> {
         let at_risk = self.state.logs.iter().map(Log::deleted_bytes).sum::<u64>()
             > self.args.max_deleted_bytes.bytes / 2;
         let mut window = self.window();
+
         if window > 0 {
             for log in &mut self.state.logs {
                 log.bytes_past_window = 0;
             }
         }
+
         for index in (0..log_count).map(|turn| (first_index + turn) % log_count) {
             if window == 0 && !fairness::may_pass_window(&mut self.state.logs[index], at_risk) {
                 backlog = backlog.max(Backlog::Deferred);
                 continue;
             }
+
             let bytes_before = self.counts.bytes;
             if self.read_log(index, &time, buffer, flush_partial, window)? {
                 backlog = Backlog::Ready;
@@ -255,10 +270,12 @@ impl<'a> Tailer<'a> {
             if self.counts.bytes == bytes_before {
                 continue;
             }
+
             let is_full = !self.sink.has_capacity() || !self.sink.is_open();
             if is_full || self.sink.spool().is_some_and(Spool::is_batch_full) {
                 self.sink.checkpoint(&self.state)?;
             }
+
             let was_open = std::mem::replace(&mut window, self.window()) > 0;
             if is_full || was_open && window == 0 {
                 self.next_log = index + 1;
@@ -267,6 +284,7 @@ impl<'a> Tailer<'a> {
                 return Ok(Backlog::Ready);
             }
         }
+
         self.sink.checkpoint(&self.state)?;
         // Only a delivery opens the window again.
         if window == 0 && self.sink.spool().is_some_and(Spool::is_idle) {
@@ -306,6 +324,7 @@ impl<'a> Tailer<'a> {
                 lines,
             )
         };
+
         let has_more = log.read_new_lines(buffer, flush_partial, max_bytes, &mut emit)?;
         if let Some(header) = log.take_quiet_record(QUIET_TIMEOUT)
             && self.args.until.is_none()
@@ -341,6 +360,7 @@ impl<'a> Tailer<'a> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -364,6 +384,7 @@ impl<'a> Tailer<'a> {
                 write_lines(&mut self.sink, &mut self.counts, &header, b"")?;
             }
         }
+
         self.sink.checkpoint(&self.state)
     }
 

@@ -81,6 +81,7 @@ impl Scanner {
             .iter()
             .flat_map(|pattern| selection.find_logs(pattern, &mut watch, &mut |_, _| ()))
             .collect();
+
         let mut present_inodes = HashSet::new();
         let mut directories = Directories::default();
         for log in logs {
@@ -92,10 +93,12 @@ impl Scanner {
                 if known_inodes.contains(&inode.identity()) {
                     continue;
                 }
+
                 let file = File::open(&path)
                     .and_then(|file| Ok((Inode::from_metadata(&file.metadata()?).identity(), file)));
                 let Ok((identity, file)) = file else { continue };
                 present_inodes.insert(identity);
+
                 if known_inodes.insert(identity) {
                     self.lock_opened().entry(log.clone()).or_default().push(OpenedFile {
                         age,
@@ -105,6 +108,7 @@ impl Scanner {
                 }
             }
         }
+
         known_inodes.retain(|inode| present_inodes.contains(inode));
     }
 }

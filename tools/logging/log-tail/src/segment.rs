@@ -89,6 +89,7 @@ impl Inode {
         let created_ns = creation_time
             .and_then(|creation_time| u64::try_from(creation_time.as_nanos()).ok())
             .unwrap_or_default();
+
         Self {
             device: metadata.dev(),
             number: metadata.ino(),
@@ -197,6 +198,7 @@ impl Segment {
             let may_be_moved = self.is_awaited && offset > 0 && !self.is_detached();
             return (self.is_same_file(inode) || may_be_moved) && self.position.matches(file);
         }
+
         if offset == 0 {
             return match &self.file {
                 // Compare the content, because the file may have grown since it was measured.
@@ -205,10 +207,12 @@ impl Segment {
                 None => self.bytes > 0 && bytes >= self.bytes,
             };
         }
+
         if bytes < offset {
             // Reading may have continued between the copy and the truncation, so the copy can be shorter.
             return self.is_detached() && self.position.may_match_head(file);
         }
+
         // Many files share their first few bytes, so a short prefix matches only a file of exactly that
         // length, unless this file must have gone somewhere.
         (offset >= MIN_PROOF_BYTES || bytes == offset || self.is_awaited) && self.position.matches(file)
@@ -312,22 +316,26 @@ impl Segment {
         if self.bytes < self.position.offset || self.is_rewritten {
             return Ok(ReadOutcome::Truncated);
         }
+
         let overlap = self.position.overlap();
         let offset = self.position.offset;
         let unread_length = usize::try_from(self.unread_bytes()).unwrap_or(usize::MAX);
         let (encoding, mark_length) = self.encoding.map_or_else(|| detect_encoding(file), Ok)?;
         self.encoding =
             if self.bytes >= encoding::HEAD_BYTES as u64 { Some((encoding, mark_length)) } else { None };
+
         let unit = encoding::unit_bytes(encoding);
         // Earlier releases stopped in the middle of a UTF-16 newline.
         let prefix_length =
             if offset == 0 { mark_length } else { usize::from(!offset.is_multiple_of(unit as u64)) };
         let mut read_size = READ_BYTES;
+
         loop {
             let length = overlap + read_size.min(unread_length);
             buffer.resize(buffer.len().max(length), 0);
             let bytes_read = read_full_at(file, &mut buffer[..length], offset - overlap as u64)?;
             let new_bytes = buffer.get(overlap..bytes_read).unwrap_or_default();
+
             // A crash, or a writer that did not notice a truncation, leaves a hole of zero bytes.
             let leading_zeros = new_bytes.iter().take_while(|byte| **byte == 0).count() / unit * unit;
             // Zeros at the very end may be space that is about to be written.
@@ -346,9 +354,11 @@ impl Segment {
                 0 if bytes_read >= overlap => return Ok(ReadOutcome::Pending),
                 lines_length => (0, lines_length),
             };
+
             if !self.position.advance(&buffer[..bytes_read], bytes) {
                 return Ok(ReadOutcome::Truncated);
             }
+
             self.last_read_at = Instant::now();
             return Ok(ReadOutcome::Lines {
                 start: overlap + skipped_bytes,

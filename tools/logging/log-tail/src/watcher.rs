@@ -116,6 +116,7 @@ impl Watcher {
                 _ => {}
             }
         }
+
         kinds
     }
 }

@@ -92,6 +92,7 @@ impl Options {
         let read_or = |own: &Option<SecretRef>, shared: &Option<String>| {
             own.as_ref().map(read_secret).transpose().map(|own| own.or_else(|| shared.clone()))
         };
+
         Ok(SessionOptions {
             user: self.user(target)?.to_owned(),
             password: read_or(&target.login.password, &secrets.password)?.unwrap_or_default(),

@@ -134,6 +134,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if machines.iter().all(|machine| args.access.user(machine).is_err()) {
         args.access.user(&machines[0])?;
     }
+
     let mut saved_state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let groups = selected_groups(args);
     let job = ScrapeJob {
@@ -144,6 +145,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         output: &args.output,
         is_resumable: args.watch.is_repeated() || args.state.path().is_some(),
     };
+
     args.watch.run(out, |cycle, out| {
         let secrets = args.access.read_secrets()?;
         let new_state = Mutex::new(saved_state.clone());
@@ -159,6 +161,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             new_state.machines.insert(target.name.clone(), machine);
             reading
         });
+
         let new_state =
             SavedState { next_target, ..new_state.into_inner().unwrap_or_else(PoisonError::into_inner) };
         if new_state != saved_state && args.state.commit(out, STATE_VERSION, &new_state)? {
@@ -184,9 +187,11 @@ fn read_machine(
         sdr_cache: machine.sensors.clone(),
         sel_cursor: machine.log.clone(),
     };
+
     let bmc_reading = ipmi::read(&mut bmc, &request);
     machine.sensors = bmc_reading.sdr_cache;
     machine.log = bmc_reading.sel_cursor;
+
     Reading {
         metrics: bmc_reading.metrics,
         events: bmc_reading.events,

@@ -53,6 +53,7 @@ impl Access {
                 None
             }
         };
+
         let shared = ConnectOptions {
             client: Client::new(&http).context("preparing to ask")?,
             credentials,
@@ -83,6 +84,7 @@ impl Access {
         if login.trust.is_none() && login.client_files.is_none() && !replaces_token && !needs_relay {
             return Ok(Route { url, options, _relay: None });
         }
+
         let mut http = self.http_options(login).map_err(|error| login_failure(&error))?;
         http.token.take_if(|_| replaces_token);
         let relay = if needs_relay { Some(start_relay(&url, &http, cycle)?) } else { None };
@@ -91,6 +93,7 @@ impl Access {
             http.unix_socket = Some(relay.socket());
             http.proxy = Proxy::Direct;
         }
+
         let client = Client::new(&http).context("preparing to ask").map_err(|error| login_failure(&error))?;
         Ok(Route { url, options: ConnectOptions { client, ..options }, _relay: relay })
     }
@@ -107,6 +110,7 @@ impl Access {
             Some(TargetTrust::Insecure) => http.trust = Trust::Insecure,
             None => {}
         }
+
         if let Some((certificate, key)) = &login.client_files {
             http.identity = Some(Identity::from_files(certificate, key).context("reading its cert_file")?);
         }

@@ -91,11 +91,13 @@ impl Connector {
             FailureReason::unavailable(http_client::io_error_code(&error), error.to_string())
         })?;
         socket.set_nodelay(true).map_err(local_failure)?;
+
         let name = ServerName::try_from(self.server.host.clone()).map_err(local_failure)?;
         let mut ssl = Ssl::new(&self.context).map_err(local_failure)?;
         if matches!(name, ServerName::DnsName(_)) {
             ssl.set_hostname(&self.server.host).map_err(local_failure)?;
         }
+
         let mut stream = SslStream::new(ssl, socket).map_err(local_failure)?;
         Pin::new(&mut stream).connect().await.map_err(|error| {
             match error.ssl_error().and_then(|stack| stack.errors().first()?.reason()) {
@@ -105,6 +107,7 @@ impl Connector {
                 }
             }
         })?;
+
         let chain = stream.ssl().peer_cert_chain().into_iter().flatten();
         let chain: Result<Vec<_>, _> = chain.map(|cert| cert.to_der().map(CertificateDer::from)).collect();
         let chain = chain.map_err(local_failure)?;

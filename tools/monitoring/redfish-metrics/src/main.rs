@@ -185,12 +185,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             bmc.map(|bmc| bmc.address.to_string())
         })?,
     };
+
     if args.save.is_some() && machines.len() > 1 {
         return Err(cli::Error::invalid("reading arguments", "--save needs a single machine"));
     }
     for machine in machines.iter().filter(|machine| machine.login.trust == Some(TargetTrust::Insecure)) {
         cli::warn(format!("{}: insecure: its certificate is not verified", machine.name));
     }
+
     let mut state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let collect_options = build_collect_options(args);
     let job = ScrapeJob {
@@ -201,6 +203,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         output: &args.output,
         is_resumable: args.watch.is_repeated() || args.state.path().is_some(),
     };
+
     let mut last_access = None;
     let mut are_sessions_saved = false;
     let answer = args.watch.run(out, |cycle, out| {
@@ -220,6 +223,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
             reading
         });
+
         are_sessions_saved = false;
         // Log entries count only once they are delivered; sessions are open in any case.
         if args.state.wait_for_delivery(out)? {
@@ -227,10 +231,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         } else if state.sessions.is_empty() {
             return answer;
         }
+
         args.state.save(STATE_VERSION, &state)?;
         are_sessions_saved = args.state.path().is_some();
         answer
     });
+
     if !are_sessions_saved && let Some(access) = last_access {
         log_out(&machines, &access, &state.sessions)?;
     }
@@ -255,10 +261,12 @@ fn log_out(machines: &[ScrapeTarget], access: &Access, sessions: &Sessions) -> c
 
 fn build_collect_options(args: &Args) -> CollectOptions {
     use Group::{Devices, Inventory, Memory, Network, Power, Processors, Storage, System, Thermal};
+
     let default_groups = [Thermal, Power, System, Storage, Memory, Processors, Network, Devices, Inventory];
     let mut groups =
         if args.groups.is_empty() { default_groups.into() } else { args.groups.iter().copied().collect() };
     args.output.skip_logs_on_page(&mut groups, &Group::Logs);
+
     CollectOptions {
         groups,
         expand: !args.no_expand,
@@ -279,13 +287,16 @@ fn read_machine(
     if let Some(dir) = &args.replay {
         return Ok(read_source(&SavedTree::open(dir)?, args.save.as_deref(), request));
     }
+
     let route = access.route(machine, cycle)?;
     let session = sessions.and_then(|sessions| sessions.take(&machine.name));
     let opened = Bmc::open(&route.url, &route.options, session.clone());
+
     // A BMC that is too busy to answer has not taken the logout either, and its session lives on.
     if let (Err(_), Some(sessions), Some(session)) = (&opened, sessions, session) {
         sessions.keep(&machine.name, session);
     }
+
     let bmc = opened.map_err(|error| match error.code {
         "tls" if error.message.contains("no common TLS cipher") => error.hint(
             "for an old BMC, set `legacy_ciphers: true` in its login; or give --cert-file and --key-file",
@@ -294,6 +305,7 @@ fn read_machine(
     })?;
     let (mut reading, log_entries) = read_source(&bmc, args.save.as_deref(), request);
     reading.requests = bmc.request_count();
+
     if let Some(sessions) = sessions
         && let Some(session) = bmc.into_session()
     {

@@ -141,15 +141,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.write(bundled::profile_yaml(name)?.as_bytes())?;
         return Ok(cli::Answer::Yes);
     }
+
     let profiles = args.profiles.iter().map(|name| Profile::open(name)).collect::<cli::Result<Vec<_>>>()?;
     let machines = args.targets.resolve(|host| {
         let bmc_address = || host.bmc.as_ref().map(|bmc| bmc.address);
         let host_address = || host.ip.map(IpAddr::from).or(host.ip6.map(IpAddr::from));
         if args.bmc { bmc_address() } else { host_address() }.map(|address| address.to_string())
     })?;
+
     if args.walk.is_some() && args.output.is_exposition() {
         return Err(Error::invalid("reading arguments", "--walk also prints values that are not numbers"));
     }
+
     let bundled_profiles = if profiles.is_empty() { bundled::parse_all_profiles()? } else { Vec::new() };
     let credentials = access::read_credentials(&args.access.login())?;
     let job = ScrapeJob {
@@ -160,6 +163,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         output: &args.output,
         is_resumable: args.watch.is_repeated(),
     };
+
     let mut next_target = None;
     args.watch.run(out, |cycle, out| {
         let open_agent = |machine: &ScrapeTarget, cycle: &RunContext| {
@@ -172,6 +176,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if let Some(root) = &args.walk {
             return walk::walk_all(&machines, root, |machine| open_agent(machine, cycle), out);
         }
+
         job.scrape_all(&mut next_target, cycle, out, |machine, cycle| {
             let mut reading = Reading::default();
             let read_result = open_agent(machine, cycle).and_then(|mut agent| {

@@ -118,6 +118,7 @@ fn parse_profile(name: &str, text: &str) -> std::result::Result<Profile, Vec<Pro
         keys.finish();
         Some(Profile { name: name.to_owned(), root: root?, superseded_by, groups: groups? })
     });
+
     let errors = problems.into_sorted();
     match profile {
         Some(profile) if errors.is_empty() => Ok(profile),
@@ -132,6 +133,7 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
     if table.is_some() == scalars.is_some() {
         field.report("`table` or `at` is missing: one of them gives the place of its values");
     }
+
     let is_table = table.is_some();
     let base = BaseOid { oid: parse_oid(&table.or(scalars)?, None)?, is_table };
     let is_optional = keys.optional_or("optional", false, Field::boolean);
@@ -141,6 +143,7 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
         let names: Vec<_> = labels.iter().map(|(name, _)| (name.as_str(), name.clone())).collect();
         field.one_of(&names)
     });
+
     let filter = keys.optional("only", |field| parse_filter(field, &base));
     let part = keys.optional("part", Field::text);
     let state_column = keys.optional("state", |field| {
@@ -156,6 +159,7 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
         }
         Some(Column { is_optional: column.is_optional || is_optional, ..column })
     });
+
     let parse_metrics = |field: &Field| {
         let entries = field.entries()?.into_iter();
         Some(entries.filter_map(|(name, field)| parse_metric(name, &field, &base, is_optional)).collect())
@@ -165,6 +169,7 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
     } else {
         Some(keys.optional_or("metrics", Vec::new(), parse_metrics))
     };
+
     keys.finish();
     Some(Group {
         name: name.to_owned(),
@@ -201,10 +206,12 @@ fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) ->
     if !has_valid_chars || !name.starts_with(|first: char| first.is_ascii_lowercase()) {
         field.report(format!("`{name}` is not a valid metric name: use lower-case letters, digits and `_`"));
     }
+
     let mut keys = field.mapping()?;
     for (_, field) in field.entries()?.iter().filter(|(_, field)| *field.value() == Value::Null) {
         field.report("has no value");
     }
+
     let mut column = parse_column_keys(&mut keys, base);
     for (_, meaning) in column.iter_mut().flat_map(|column| &mut column.enum_values) {
         let health = match &*meaning {
@@ -216,6 +223,7 @@ fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) ->
             *meaning = MappedValue::Health(health);
         }
     }
+
     let scale = keys.optional_or("scale", 1.0, |field| {
         let scale = scalar_text(field)?.parse().ok().filter(|scale: &f64| scale.is_normal());
         scale.ok_or_else(|| field.report("expected a number other than 0")).ok()
@@ -229,12 +237,14 @@ fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) ->
         keys.finish();
         Some(oids)
     });
+
     let unit = keys.optional_or("unit", String::new(), Field::text);
     let [multiplier, decimals, si_prefix, fallback] = ["times", "decimals", "si_prefix", "fallback"]
         .map(|key| keys.optional(key, |field| parse_oid(field, Some(base))));
     let [filter, fahrenheit] =
         ["only", "fahrenheit"].map(|key| keys.optional(key, |field| parse_filter(field, base)));
     keys.finish();
+
     let column = column.map(|column| Column { is_optional: column.is_optional || is_optional, ..column })?;
     Some(MetricSpec {
         name: name.to_owned(),
@@ -267,6 +277,7 @@ fn parse_column(field: &Field, base: &BaseOid) -> Option<Column> {
             is_optional: false,
         });
     }
+
     let mut keys = field.mapping()?;
     let column = parse_column_keys(&mut keys, base);
     keys.finish();
@@ -284,6 +295,7 @@ fn parse_column_keys(keys: &mut MappingReader, base: &BaseOid) -> Option<Column>
                 .collect(),
         )
     });
+
     let is_optional = keys.optional_or("optional", false, Field::boolean);
     let oid = keys.required("oid", |field| parse_oid(field, Some(base)));
     Some(Column { oid: oid?, enum_values: enum_values.unwrap_or_default(), is_optional })
@@ -340,6 +352,7 @@ groups:
         assert_eq!(fan.metrics[0].column.oid.to_string(), "1.3.6.1.4.1.9.1.3.10");
         assert_eq!(fan.metrics[0].multiplier.as_ref().unwrap().to_string(), "1.3.6.1.4.1.9.7");
         assert_eq!(system.metrics[0].column.oid.to_string(), "1.3.6.1.4.1.9.2.1.0");
+
         let mapped_values: Vec<_> =
             system.metrics[0].column.enum_values.iter().map(|(_, meaning)| meaning.clone()).collect();
         let expected = [

@@ -24,6 +24,7 @@ pub(crate) fn read_profiles(
     for profile in requested {
         read_profile(agent, profile, reading)?;
     }
+
     if requested.is_empty() {
         let mut has_profile = false;
         for profile in matching_profiles(agent, bundled)? {
@@ -33,6 +34,7 @@ pub(crate) fn read_profiles(
             let reason = "no bundled profile fits this machine; --walk 1.3.6.1 shows its values";
             reading.record_missed("profiles", "absent", reason);
         }
+
         let is_hardware = |metric: &Metric| {
             metric.name == PART_HEALTH
                 || ["_celsius", "_rpm", "_volts", "_watts"].iter().any(|unit| metric.name.ends_with(unit))
@@ -43,6 +45,7 @@ pub(crate) fn read_profiles(
             );
         }
     }
+
     let count = |name| reading.metrics.iter().filter(|metric| metric.name == name).count();
     if count("link_up") > 0 && count("interface_received_bytes") == 0 {
         reading.notes.push("its interfaces have no traffic counters".to_owned());
@@ -56,6 +59,7 @@ fn try_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> R
     let metric_count = reading.metrics.len();
     let missed_count = reading.missed_items.len();
     read_profile(agent, profile, reading)?;
+
     let is_measured = |metric: &Metric| metric.value.is_some() && metric.name != PART_INFO;
     let missed_items = &reading.missed_items[missed_count..];
     let applies = reading.metrics[metric_count..].iter().any(is_measured)
@@ -87,6 +91,7 @@ fn matching_profiles<'a>(agent: &mut Agent, profiles: &'a [Profile]) -> Result<V
         })
         .map(|(subtree, _)| subtree)
         .collect();
+
     let has_subtree = |subtree: &Oid| present_subtrees.contains(subtree);
     Ok(profiles
         .iter()
@@ -103,6 +108,7 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
         let (mut rows, mut failed_columns) =
             if group.table.is_some() { fetch_table(agent, &oids)? } else { fetch_scalars(agent, &oids)? };
         inherit_cells(group, &oids, &mut rows);
+
         for (oid, is_optional) in &columns {
             let is_present = rows.values().any(|cells| cells.contains_key(oid));
             if !is_optional
@@ -114,6 +120,7 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
                 failed_columns.push(((*oid).clone(), "absent", reason));
             }
         }
+
         let mut unknown_values = Vec::new();
         reading.metrics.extend(rows_to_metrics(profile, group, &rows, &mut unknown_values));
         failed_columns.extend(unknown_values.into_iter().map(|(oid, reason)| (oid, "unknown", reason)));
@@ -121,6 +128,7 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
             reading.record_missed(oid, code, reason);
         }
     }
+
     Ok(())
 }
 
@@ -132,6 +140,7 @@ fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
     for Column { oid, is_optional, .. } in labels.chain(&group.state_column) {
         add_column(oid, *is_optional);
     }
+
     for spec in &group.metrics {
         let is_optional = spec.column.is_optional;
         add_column(&spec.column.oid, is_optional);
@@ -141,14 +150,17 @@ fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
         for oid in &spec.fallback {
             add_column(oid, true);
         }
+
         for filter in spec.filter.iter().chain(&spec.fahrenheit) {
             add_column(&filter.oid, true);
         }
+
         // Threshold columns are always optional: many devices have none.
         for oid in spec.limits.iter().flatten() {
             add_column(oid, true);
         }
     }
+
     for only in &group.filter {
         add_column(&only.oid, true);
     }
@@ -190,6 +202,7 @@ fn fetch_table<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'a>
         if rows.len() <= MAX_ROWS {
             return ControlFlow::Continue(());
         }
+
         failed_columns.push((
             oids[column].clone(),
             "too-big",
@@ -210,6 +223,7 @@ fn fetch_scalars<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'
             Err(error) => failed_columns.push((oid.clone(), error.code, error.message)),
         }
     }
+
     let has_values = !cells.is_empty();
     Ok((has_values.then_some((Vec::new(), cells)).into_iter().collect(), failed_columns))
 }
@@ -228,11 +242,13 @@ fn rows_to_metrics(
             row::metrics(group, &index, cells, unknown_values)
         })
         .collect();
+
     let row_key = |row: &Vec<Metric>| row.first()?.labels.get(group.key_label.as_ref()?).cloned();
     let mut key_counts = BTreeMap::<_, usize>::new();
     for key in rows.iter().filter_map(row_key) {
         *key_counts.entry(key).or_default() += 1;
     }
+
     let mut metrics = Vec::new();
     for mut row in rows {
         let unique_key = row_key(&row).filter(|key| key_counts[key] == 1);
@@ -244,5 +260,6 @@ fn rows_to_metrics(
         }
         metrics.append(&mut row);
     }
+
     metrics
 }

@@ -29,10 +29,12 @@ pub(crate) fn metrics(
     if !is_selected(&group.filter) {
         return Vec::new();
     }
+
     let mut labels = label_values(&group.labels, cells);
     let default_name = format!("{} {index}", group.name.replace('_', " ")).trim_end().to_owned();
     labels.entry("name".to_owned()).or_insert(default_name);
     labels.insert("id".to_owned(), index.to_owned());
+
     let state = group.state_column.as_ref().and_then(|column| row_state(column, cells));
     let is_off = state.as_ref().is_some_and(|state| state != "enabled");
     let mut metrics = Vec::new();
@@ -49,6 +51,7 @@ pub(crate) fn metrics(
         metric.state = metric.state.or_else(|| state.clone());
         metrics.push(metric);
     }
+
     let part_label = || group.part.iter().map(|part| ("part".to_owned(), part.clone()));
     // The row's `part_health` applies to all its metrics.
     let row_health = metrics.iter().find(|metric| metric.name == PART_HEALTH);
@@ -65,6 +68,7 @@ pub(crate) fn metrics(
             }
         }
     }
+
     let info_labels = label_values(&group.info_labels, cells);
     if !info_labels.is_empty() && state.as_deref() != Some("absent") {
         labels.extend(info_labels.into_iter().chain(part_label()));
@@ -124,11 +128,13 @@ fn cell_to_metric(
         });
         return Some(metric);
     }
+
     let cell = cell?;
     if is_absent(spec, cell, cells) {
         metric.state = Some("absent".to_owned());
         return Some(metric);
     }
+
     let convert = |number| convert(spec, cells, number);
     if spec.column.enum_values.is_empty() && (spec.name != PART_HEALTH || cell.to_f64().is_some()) {
         set_number(&mut metric, cell, convert);
@@ -136,6 +142,7 @@ fn cell_to_metric(
     {
         unknown_values.push((spec.column.oid.clone(), message));
     }
+
     let limit =
         |column: &Option<Oid>| convert(cells.get(column.as_ref()?)?.to_f64().filter(|limit| *limit != 0.0)?);
     metric.limits = Thresholds::from_device(&spec.name, spec.limits.each_ref().map(limit));
@@ -175,15 +182,18 @@ fn set_meaning(metric: &mut Metric, column: &Column, text: &str) -> Result<(), S
         }
         None => return Err(format!("{} is `{text}`, which the profile does not list", metric.name)),
     }
+
     Ok(())
 }
 
 /// Converts a device's number to the metric's unit. Returns `None` for one that stands for none.
 fn convert(spec: &MetricSpec, cells: &Cells, number: f64) -> Option<f64> {
     const UNITS_PREFIX: f64 = 9.0;
+
     let factor = |column: &Option<Oid>, default| {
         column.as_ref().map_or(Some(default), |column| cells.get(column)?.to_f64())
     };
+
     // Counters and sizes use their whole range; so do numbers that are scaled down.
     let is_physical =
         ["celsius", "percent", "rpm", "volts", "amperes", "watts"].contains(&spec.unit.as_str());
@@ -193,11 +203,13 @@ fn convert(spec: &MetricSpec, cells: &Cells, number: f64) -> Option<f64> {
     {
         return None;
     }
+
     let exponent =
         3.0 * (factor(&spec.si_prefix, UNITS_PREFIX)? - UNITS_PREFIX) - factor(&spec.decimals, 0.0)?.max(0.0);
     let value = apply_scale(number * factor(&spec.multiplier, 1.0)?, spec.scale * 10_f64.powf(exponent));
     let is_fahrenheit = spec.fahrenheit.as_ref().is_some_and(|filter| matches_filter(filter, cells));
     let value = if is_fahrenheit { ((value - 32.0) * 500.0 / 9.0).round() / 100.0 } else { value };
+
     // A size that overflowed 31 bits is negative, and its real value is unknown.
     if value.is_finite() && (spec.unit != "bytes" || value >= 0.0) { Some(value) } else { None }
 }

@@ -28,6 +28,7 @@ pub(crate) fn walk_all(
             scrape.requests = agent.requests();
             walk_result
         });
+
         let failure = match walk_result {
             Ok(output_result) => output_result.map(|()| None)?,
             Err(error) => Some(error),
@@ -36,6 +37,7 @@ pub(crate) fn walk_all(
         scrape.error = failure.as_ref().map(|error| error.code.to_owned());
         scrape.why = failure.as_ref().map(ToString::to_string);
         scrape.elapsed_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+
         scrape.time = cli::rfc3339(SystemTime::now()).to_string();
         out.emit(&scrape)?;
         out.flush()?;
@@ -49,10 +51,12 @@ pub(crate) fn walk_all(
                 cli::warn(error.to_string());
             }
         }
+
         if out.is_closed() {
             break;
         }
     }
+
     Ok(Answer::from(all_complete))
 }
 
@@ -76,6 +80,7 @@ fn walk_subtree(
         }
         if output_result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
+
     walk_result?;
     if !has_values {
         for value in agent.get(std::slice::from_ref(root))? {

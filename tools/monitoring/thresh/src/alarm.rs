@@ -79,6 +79,7 @@ pub(crate) fn presence_finding(presence: &Presence) -> Option<Finding> {
     if presence.metric.value != Some(0.0) {
         return None;
     }
+
     Some(Finding {
         status: Status::Fail,
         severity: Severity::High,
@@ -131,10 +132,12 @@ impl AlarmState {
                 Finding { why: reason.to_owned(), current: metric.state.clone(), ..series.finding() };
             return Some(Finding { status: Status::Pass, severity: Severity::Info, ..finding });
         }
+
         let now = values::time::parse_system_time(&metric.time).map_or(0, unix_seconds);
         let series = self.series.entry(key).or_default();
         series.target = finding_target(metric);
         series.check = metric.name.replace('_', "-");
+
         let verdict = if limit.ignore_health { None } else { verdict(metric) };
         let is_rated = verdict.is_some_and(|health| limit.from_machine || health > Health::Ok);
         if metric.value.is_none() && !is_rated {
@@ -146,6 +149,7 @@ impl AlarmState {
                 ..series.finding()
             });
         }
+
         series.last_value_at = now;
         let violation = |previous_level, max_level| violated_limit(metric, limit, previous_level, max_level);
         let level = violation(series.level, Level::Critical).map_or(Level::Ok, |(level, _)| level);
@@ -155,6 +159,7 @@ impl AlarmState {
         if series.level == Level::Ok && previous_level == Level::Ok {
             return None;
         }
+
         let violated_limit =
             violation(previous_level, series.level).filter(|(level, _)| *level == series.level);
         let cause =
@@ -167,6 +172,7 @@ impl AlarmState {
             Level::Warning => (Status::Warn, Severity::Medium, cause.to_owned()),
             Level::Critical => (Status::Fail, Severity::Critical, format!("{cause}, and critical")),
         };
+
         let unit = metric.unit.as_deref().map_or_default(|unit| format!(" {unit}"));
         let current = metric.value.map(|value| format!("{value}{unit}")).or_else(|| metric.state.clone());
         let want = violated_limit.map(|(_, description)| description);
@@ -180,6 +186,7 @@ impl AlarmState {
         self.series.retain(|_, series| {
             now.saturating_sub(series.last_value_at) < SERIES_RETENTION.as_secs().max(after.as_secs() * 2)
         });
+
         let overdue_series =
             self.series.values().filter(|series| now.saturating_sub(series.last_value_at) > after.as_secs());
         let findings = overdue_series.map(|series| {
@@ -262,6 +269,7 @@ fn violated_limit(
         if limit.from_machine { machine_thresholds(metric) } else { (limit.above, limit.below) };
     let levels =
         [(Level::Critical, above.critical, below.critical), (Level::Warning, above.warning, below.warning)];
+
     levels.into_iter().filter(|(level, ..)| *level <= max_level).find_map(|(level, high, low)| {
         let margin = if previous_level >= level { limit.hysteresis } else { 0.0 };
         let too_high = high.filter(|high| value > high - margin).map(|high| format!("at most {high}"));

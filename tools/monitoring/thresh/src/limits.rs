@@ -64,6 +64,7 @@ fn parse_limit(field: &Field) -> Option<Limit> {
         field,
         &["metric", "target", "above", "below", "from", "ignore", "hysteresis", "margin", "after"],
     );
+
     let limit = Limit {
         metric: keys.optional("metric", Field::text),
         target: keys.optional("target", Field::text),
@@ -80,6 +81,7 @@ fn parse_limit(field: &Field) -> Option<Limit> {
         alarm_delay: keys.optional_or("after", Duration::ZERO, parse_duration),
         line: field.line(),
     };
+
     keys.finish();
     let has_key = |key: &str| matches!(field.value(), Value::Map(entries) if entries.iter().any(|entry| entry.key == key));
     let modes = [has_key("above") || has_key("below"), has_key("from"), has_key("ignore")];
@@ -89,10 +91,12 @@ fn parse_limit(field: &Field) -> Option<Limit> {
     if limit.hysteresis < 0.0 {
         field.report("`hysteresis` must not be negative");
     }
+
     let AlarmThresholds { warning, critical } = limit.above;
     if warning.zip(critical).is_some_and(|(warning, critical)| warning > critical) {
         field.report("`above`: the warning limit is above the critical one, so it is never used");
     }
+
     let AlarmThresholds { warning, critical } = limit.below;
     if warning.zip(critical).is_some_and(|(warning, critical)| warning < critical) {
         field.report("`below`: the warning limit is below the critical one, so it is never used");
@@ -120,6 +124,7 @@ fn parse_thresholds(field: &Field) -> Option<AlarmThresholds> {
     if matches!(field.value(), Value::Map(entries) if entries.is_empty()) {
         field.report("use {warning: N, critical: N}, or one of them");
     }
+
     Some(thresholds)
 }
 

@@ -124,6 +124,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Err(cli::Error::invalid(format!("reading {}", args.limits), message)
             .hint("keep them with --state FILE"));
     }
+
     let mut alarms: AlarmState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     alarms.migrate_keys();
     if let Some(selector) = &args.acknowledge {
@@ -132,6 +133,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         return args.state.save(STATE_VERSION, &alarms).map(|()| Answer::Yes);
     }
+
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let context = format!("reading {}", args.metrics);
     let mut lines = LineReader::new(args.metrics.rows(&stop)?, MAX_LINE_BYTES);
@@ -144,6 +146,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         dropped_events: 0,
         is_ok: true,
     };
+
     while lines.fill().context(&context)? {
         while let Some(line) = lines.next_line() {
             checker.check_line(&line, out)?;
@@ -152,6 +155,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if let Some(line) = lines.unterminated_line() {
         checker.check_line(&line, out)?;
     }
+
     let answer = checker.finish(out)?;
     args.state.commit(out, STATE_VERSION, &alarms)?;
     Ok(answer)
@@ -179,10 +183,12 @@ impl LimitChecker<'_> {
         if line.bytes.trim_ascii().is_empty() {
             return Ok(());
         }
+
         let header: RecordHeader = serde_json::from_slice(line.bytes).invalid(&context)?;
         if !self.args.findings_only {
             out.write_rows(&[line.bytes, b"\n"].concat())?;
         }
+
         match header.record.as_str() {
             "metric" => self.check_metric(&serde_json::from_slice(line.bytes).invalid(&context)?, out)?,
             "scrape" => {
@@ -193,6 +199,7 @@ impl LimitChecker<'_> {
             "hardware-event" if self.args.findings_only => self.dropped_events += 1,
             _ => {}
         }
+
         Ok(())
     }
 
@@ -204,6 +211,7 @@ impl LimitChecker<'_> {
         if let Some((index, _)) = &entry {
             self.entry_has_matched[*index] = true;
         }
+
         // Limits for the values of a target do not apply to this one.
         let limit = entry.map(|(_, limit)| limit).filter(|limit| limit.from_machine || limit.ignore);
         let limit = limit.unwrap_or(&default_limit);
@@ -213,6 +221,7 @@ impl LimitChecker<'_> {
         if !scrape.complete && scrape.error.is_none() && !limit.ignore {
             self.emit_findings([alarm::incomplete_finding(scrape)], out)?;
         }
+
         let finding = self.alarms.evaluate(&metric, limit).map(|finding| {
             let reason = scrape.why.as_deref().or(scrape.error.as_deref()).unwrap_or_default();
             match finding.status {
@@ -222,6 +231,7 @@ impl LimitChecker<'_> {
                 _ => finding,
             }
         });
+
         let mut presences = self.alarms.parts.finish_scrape(scrape);
         presences.retain(|presence| {
             self.limits.find_match(&presence.metric).is_none_or(|(_, limit)| !limit.ignore)
@@ -262,11 +272,13 @@ impl LimitChecker<'_> {
             let findings = self.alarms.find_missing(args.at.time(), missing);
             self.emit_findings(findings, out)?;
         }
+
         // `missing` decides how long there may be no values.
         let may_be_empty = self.limits.missing_after.is_some() && self.unchecked_metrics == 0;
         if self.is_ok && !self.entry_has_matched.contains(&true) && !may_be_empty {
             self.emit_findings([NOTHING_CHECKED.finding(&args.metrics.to_string(), Status::Unknown)], out)?;
         }
+
         for (limit, _) in self
             .limits
             .entries
@@ -278,6 +290,7 @@ impl LimitChecker<'_> {
                 cli::warn(format!("{}: no metric matches line {}: {selector}", args.limits, limit.line));
             }
         }
+
         if self.unchecked_metrics > 0 {
             let hint = "a last entry `from: machine` uses the limits that machines report";
             cli::warn_with_hint(

@@ -20,6 +20,7 @@ impl RemoteClocks {
         if (boots, time) == (0, 0) {
             return true;
         }
+
         let latest_clock = self.0.get(engine).copied();
         if let Some((last_boots, last_time, received_at)) = latest_clock {
             let now = last_time.saturating_add(seconds(received_at.elapsed()));
@@ -32,6 +33,7 @@ impl RemoteClocks {
         } else if self.0.len() >= MAX_ENGINES {
             self.0.clear();
         }
+
         self.0.insert(engine.to_owned(), (boots, time, Instant::now()));
         true
     }

@@ -40,6 +40,7 @@ impl RecentInforms {
                 self.0.clear();
             }
         }
+
         // The datagrams of SNMP v3 differ between retransmissions; their PDUs do not.
         let community = inform.user.clone().unwrap_or_default().into_bytes();
         let content = Message { version: V2C, community, body: inform.body.clone() }.encode();
@@ -47,6 +48,7 @@ impl RecentInforms {
         if now - entry.1 >= INFORM_TTL {
             entry.0 = DeliveryState::New;
         }
+
         entry.1 = now;
         &mut entry.0
     }

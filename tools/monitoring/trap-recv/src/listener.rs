@@ -67,11 +67,13 @@ impl Listeners {
                     ),
                     _ => error,
                 })?;
+
             // Only root may exceed the system's buffer limit. Otherwise accept the size that the kernel
             // grants.
             if setsockopt(&socket, sockopt::RcvBufForce, &RECV_BUFFER_BYTES).is_err() {
                 let _ = setsockopt(&socket, sockopt::RcvBuf, &RECV_BUFFER_BYTES);
             }
+
             setsockopt(&socket, sockopt::RxqOvfl, &1).map_err(io::Error::from).context(&context)?;
             let option_result = match address {
                 SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true),
@@ -100,6 +102,7 @@ impl Listeners {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(error.into()),
         }
+
         let mut datagrams = Vec::new();
         for index in 0..self.sockets.len() {
             while datagrams.len() < MAX_BATCH_PER_SOCKET * (index + 1) {
@@ -113,6 +116,7 @@ impl Listeners {
                 }
             }
         }
+
         Ok(datagrams)
     }
 
@@ -136,6 +140,7 @@ impl Listeners {
                 _ => {}
             }
         }
+
         let from = message.address.and_then(|address| {
             let v4 = address.as_sockaddr_in().map(|v4| SocketAddr::V4(SocketAddrV4::from(*v4)));
             v4.or_else(|| address.as_sockaddr_in6().map(|v6| SocketAddr::V6(SocketAddrV6::from(*v6))))
@@ -143,6 +148,7 @@ impl Listeners {
         let length = message.bytes;
         let reply_to = from.ok_or(ErrorKind::InvalidData)?;
         let from = SocketAddr::new(reply_to.ip().to_canonical(), reply_to.port());
+
         Ok(Datagram {
             sender: from,
             bytes: self.buffer[..length].to_vec(),
@@ -160,6 +166,7 @@ impl Listeners {
             LocalAddress::V6(info) => ControlMessage::Ipv6PacketInfo(info),
         });
         let to = SockaddrStorage::from(request.reply_to);
+
         // The address may be a multicast group, or may have moved to another host.
         if sendmsg(
             socket.as_raw_fd(),

@@ -128,6 +128,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 Err(error) => error.messages().for_each(cli::warn),
             }
         }
+
         let mut replies = Vec::new();
         for datagram in &datagrams {
             outputs.counts.received += 1;
@@ -138,12 +139,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 outputs.counts.filtered += 1;
             }
         }
+
         // Reply only after the flush, because an acknowledgement confirms delivery.
         if outputs.flush()? {
             for (request, reply) in &replies {
                 listeners.reply(request, reply);
             }
         }
+
         limiter.sweep_expired();
         outputs.counts.lost = listeners.report_drops();
         if metrics_written_at.elapsed() >= METRICS_INTERVAL {
@@ -151,6 +154,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             outputs.counts.write(&args.metrics).or_else(cli::skip_metrics)?;
         }
     }
+
     limiter.finish();
     outputs.counts.write(&args.metrics)?;
     Ok(Answer::from(outputs.counts.missing() == 0))

@@ -110,6 +110,7 @@ impl<'a> Outputs<'a> {
         if state == DeliveryState::Delivered {
             return Ok(DeliveryState::Delivered);
         }
+
         let Some(file) = self.zabbix.as_mut() else {
             return Ok(DeliveryState::Delivered);
         };
@@ -117,6 +118,7 @@ impl<'a> Outputs<'a> {
             self.counts.written_late += u64::from(state == DeliveryState::Printed);
             return Ok(DeliveryState::Delivered);
         };
+
         // Standard output still gets its traps; the sender of an inform will try again.
         if state == DeliveryState::New {
             self.counts.unwritten += 1;
@@ -140,6 +142,7 @@ impl<'a> Outputs<'a> {
                 ..base_reject
             });
         }
+
         if limiter.should_warn(datagram.sender.ip()) {
             cli::warn(format!("refusing a message {error}"));
         }
@@ -154,6 +157,7 @@ impl<'a> Outputs<'a> {
             self.out.flush()?;
             return Ok(!self.is_closed());
         }
+
         let sync_result = self.zabbix.as_ref().map_or(Ok(()), TrapperFile::sync);
         if let Err(error) = &sync_result {
             cli::warn(error.to_string());

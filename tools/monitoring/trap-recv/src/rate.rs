@@ -55,12 +55,14 @@ impl RateLimiter {
         if self.windows.len() >= MAX_SOURCES && !self.windows.contains_key(&from) {
             self.close_windows(|_| true);
         }
+
         let new_window = SourceWindow { started_at: now, count: 0, filtered_count: 0, has_warned: false };
         let window = self.windows.entry(from).or_insert(new_window);
         if now.duration_since(window.started_at) >= self.rate.window {
             warn_about_drops(from, window, self.rate);
             *window = new_window;
         }
+
         window.count += 1;
         let is_admitted = window.count <= self.rate.count;
         window.filtered_count += u64::from(!is_admitted);

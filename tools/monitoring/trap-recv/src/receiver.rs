@@ -81,6 +81,7 @@ impl Receiver {
         if !self.users.accepts_community(&message.community) {
             return rejected("its community is not in --users");
         }
+
         let version = if message.version == V1 { "1" } else { "2c" };
         let reply = match &message.body {
             Body::Pdu(pdu) if pdu.kind == PduType::Inform => {
@@ -97,6 +98,7 @@ impl Receiver {
         if engine_id.is_empty() && v3_message.is_reportable() {
             return Decoded::Discovery(self.encode_report(v3_message, UNKNOWN_ENGINE_IDS, None));
         }
+
         let Some(login) = self.users.login(user).cloned() else {
             let message = format!("no user {} in --users", String::from_utf8_lossy(user));
             return Decoded::Rejected(message, self.report_if_requested(v3_message, UNKNOWN_USER_NAMES));
@@ -117,6 +119,7 @@ impl Receiver {
                 );
             }
         };
+
         // For an inform the local engine is authoritative; for a trap, the sender's.
         let is_local_engine = *engine_id == self.engine_id;
         if scoped_pdu.pdu.kind == PduType::Inform && !is_local_engine {
@@ -127,6 +130,7 @@ impl Receiver {
             let keys = login.without_privacy().localize(engine_id);
             return Decoded::Discovery(self.encode_report(v3_message, NOT_IN_TIME_WINDOWS, keys.as_ref()));
         }
+
         if keys.is_some()
             && !is_local_engine
             && !self.remote_clocks.check_timeliness(engine_id, *engine_boots, *engine_time)
@@ -134,6 +138,7 @@ impl Receiver {
             let message = "its clock went back: a replayed message, or a sender with a reset clock; SIGHUP resets all known clocks";
             return rejected(message);
         }
+
         let reply = if scoped_pdu.pdu.kind == PduType::Inform {
             let pdu = Pdu { kind: PduType::Response, ..scoped_pdu.pdu.clone() };
             let (boots, time) = self.clock.now();
@@ -169,6 +174,7 @@ impl Receiver {
             engine_time: time,
             ..message.header.clone()
         };
+
         let oid = Oid::default().join(&[1, 3, 6, 1, 6, 3, 15, 1, 1, reason, 0]);
         let pdu = Pdu {
             kind: PduType::Report,
@@ -214,6 +220,7 @@ mod tests {
             user: user.into(),
             ..V3Header::default()
         };
+
         let pdu = Pdu { kind, ..Pdu::request(&[]) };
         let mut bytes = ScopedPdu { context_engine_id: Vec::new(), context_name: Vec::new(), pdu }
             .seal(&header, None, [0; 8]);

@@ -49,11 +49,13 @@ pub(crate) fn trap_record(notification: &Notification, from: SocketAddr, now: Sy
             } else {
                 Oid::default()
             };
+
             let uptime_ticks = if let Some(Value::TimeTicks(uptime_ticks)) = find_binding(SYS_UP_TIME) {
                 Some(*uptime_ticks)
             } else {
                 None
             };
+
             let agent = if let Some(Value::IpAddress(address)) = find_binding(SNMP_TRAP_ADDRESS) {
                 Some(*address)
             } else {
@@ -62,6 +64,7 @@ pub(crate) fn trap_record(notification: &Notification, from: SocketAddr, now: Sy
             (trap_oid, uptime_ticks, agent, &pdu.bindings[..], pdu.kind == PduType::Inform)
         }
     };
+
     let is_payload =
         |binding: &&VarBind| ![SYS_UP_TIME, SNMP_TRAP_OID].contains(&binding.oid.to_string().as_str());
     Trap {
@@ -111,11 +114,13 @@ mod tests {
             uptime_ticks: 7,
             bindings: Vec::new(),
         };
+
         let specific_trap = record_for(Body::V1Trap(v1_trap(6, [10, 0, 0, 5])));
         assert_eq!(
             (specific_trap.oid.as_deref(), specific_trap.uptime_ms, specific_trap.agent),
             (Some("1.3.6.1.4.1.3183.1.1.0.65801"), Some(70), None)
         );
+
         let link_down = record_for(Body::V1Trap(v1_trap(2, [10, 0, 0, 9])));
         assert_eq!(
             (link_down.oid.as_deref(), link_down.agent.as_deref()),

@@ -71,6 +71,7 @@ fn parse(text: &str) -> std::result::Result<UsersFile, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
     yaml::refuse_empty_protections(text, &tree, &PROTECTIONS, &problems);
+
     let users_file = Field::root(&tree, &problems).mapping().map(|mut keys| {
         keys.required("version", |field| field.integer(1..=1_u32));
         let users_file = UsersFile {
@@ -103,12 +104,14 @@ fn parse_user(name: &str, field: &Field) -> Option<User> {
     let auth = keys.get("auth");
     let privacy = keys.get("privacy");
     let uses_privacy = privacy.is_some() || keys.get("privacy_password").is_some();
+
     // SNMP v3 has no privacy without authentication.
     let uses_auth = uses_privacy || auth.is_some() || keys.get("password").is_some();
     let password = if uses_auth { keys.required("password", Field::parse_secret) } else { None };
     let privacy_password =
         if uses_privacy { keys.required("privacy_password", Field::parse_secret) } else { None };
     keys.finish();
+
     let auth = auth.map_or(Some(AuthProtocol::Sha1), |field| field.parse());
     let privacy = privacy.map_or(Some(PrivacyProtocol::Aes128), |field| field.parse());
     Some(User { name: name.to_owned(), password: auth.zip(password), privacy: privacy.zip(privacy_password) })

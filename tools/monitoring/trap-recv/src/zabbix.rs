@@ -72,6 +72,7 @@ fn format_entry(trap: &Trap) -> String {
         let _ = writeln!(entry_text, "{name} = {}", sanitized_value.replace(ENTRY_MARKER, "ZBX-TRAP"));
     };
     write_field("trap", trap.oid.as_deref().unwrap_or("unnamed"));
+
     write_field("version", &trap.version);
     if let Some(user) = &trap.user {
         write_field("user", user);
@@ -82,6 +83,7 @@ fn format_entry(trap: &Trap) -> String {
     if let Some(event) = &trap.event {
         write_field("event", &event.message);
     }
+
     for variable in &trap.variables {
         match &variable.value {
             serde_json::Value::String(value) => write_field(&variable.oid, value),

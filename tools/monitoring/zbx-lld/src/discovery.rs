@@ -46,6 +46,7 @@ impl Target {
         if let Some(health) = metric_item.sensor_health() {
             self.add_derived(&health);
         }
+
         if self.rows.insert((metric.name.clone(), metric_item.id()), metric_row(metric)).is_some() {
             self.skip_reason = Some(SkipReason {
                 message: format!("two values of {} have the id `{}`", metric.name, metric_item.id()),
@@ -87,6 +88,7 @@ impl Target {
         } else {
             None
         };
+
         let empty_reason = if self.rows.len() == self.scrape_count {
             Some(SkipReason {
                 message: self.partial_reason.clone().unwrap_or_else(|| "it has no values".to_owned()),
@@ -95,9 +97,11 @@ impl Target {
         } else {
             None
         };
+
         if let Some(reason) = self.skip_reason.or(unconfirmed_reason).or(empty_reason) {
             return Err(reason);
         }
+
         let kept_rows = earlier_rows.iter().filter(|_| self.partial_reason.is_some()).filter_map(|row| {
             let key = (row.get("{#METRIC}")?.clone(), row.get("{#ID}")?.clone());
             if row.contains_key("{#NAME}") && !self.inactive_items.contains(&key) {
@@ -121,10 +125,12 @@ fn metric_row(metric: &Metric) -> Row {
     let mut row: Row = metric.labels.iter().map(|(label, text)| (lld_macro(label), text.clone())).collect();
     row.insert(lld_macro("metric"), metric.name.clone());
     row.insert(lld_macro("id"), metric_item.id());
+
     let name = row.entry(lld_macro("name")).or_default();
     if name.is_empty() {
         *name = Some(metric_item.id()).filter(|id| !id.is_empty()).unwrap_or_else(|| metric.target.clone());
     }
+
     // Zabbix would expand a user macro in an item's name.
     *name = name.replace("{$", "{ $");
     let metric_unit = metric.unit.as_deref().unwrap_or_default();
@@ -133,17 +139,21 @@ fn metric_row(metric: &Metric) -> Row {
     } else {
         display_name::quantity_name(&metric.name, metric_unit)
     };
+
     // Strip the part's name from the measure, to avoid "Event log: event log entries".
     let name_prefix = format!("{} ", row["{#NAME}"].to_lowercase());
     row.insert(lld_macro("measure"), measure.trim_prefix(&name_prefix).to_owned());
+
     // Zabbix displays boolean metrics differently from other numbers.
     if matches!(metric.name.as_str(), "power_on" | "link_up") {
         row.insert(lld_macro("yes_no"), metric.name.clone());
     }
+
     let is_cumulative = is_counter(&metric.name);
     if is_cumulative {
         row.insert(lld_macro("counter"), metric.name.clone());
     }
+
     let unit = if is_cumulative { rate_unit(metric_unit) } else { zabbix_unit(metric_unit) };
     row.insert(lld_macro("unit_sign"), unit.trim_start_matches('!').to_owned());
     row.insert(lld_macro("unit"), unit);
@@ -279,6 +289,7 @@ mod tests {
             ("interface_received_bytes", "Bps")
         );
         assert_eq!(row_for("link_up", "")["{#YES_NO}"], "link_up");
+
         let log = Metric::new("event_log_entries", Some(1.0), "", [("name", "Event log".to_owned())]);
         assert_eq!(metric_row(&log)["{#MEASURE}"], "entries");
         let size_row = row_for("storage_size_bytes", "bytes");

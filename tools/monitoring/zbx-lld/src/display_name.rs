@@ -55,6 +55,7 @@ fn unique_suffixes(ids: &[String]) -> Vec<&str> {
         .map(last_segments)
         .find(are_distinct)
         .unwrap_or_else(|| ids.iter().map(String::as_str).collect());
+
     while let Some(last_segment) = suffixes[0].rfind('/').map(|index| &suffixes[0][index..]) {
         let Some(shorter_suffixes) =
             suffixes.iter().map(|suffix| suffix.strip_suffix(last_segment)).collect()

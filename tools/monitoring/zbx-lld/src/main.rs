@@ -106,6 +106,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.write(include_bytes!("../template.yaml"))?;
         return Ok(Answer::Yes);
     }
+
     let mut state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let has_state = args.state.path().is_some();
     let (targets, passthrough) =
@@ -115,6 +116,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if target_count == 0 {
         return Err(Error::invalid(format!("reading {}", args.input), "no metrics"));
     }
+
     for (name, target) in targets {
         let partial_reason = if has_state { None } else { target.partial_reason.clone() };
         let earlier_rows = if target.partial_reason.is_some() { state.rows.get(&name) } else { None };
@@ -127,6 +129,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 continue;
             }
         };
+
         if let Some(reason) = partial_reason {
             let hint =
                 "with --state FILE, a partial reading is discovered, and the items that it missed stay";
@@ -136,6 +139,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if has_state {
             state.rows.insert(name.clone(), serde_json::to_string(&rows).unwrap_or_default());
         }
+
         let value = discovery::to_json(rows);
         match (args.raw, target_count) {
             (false, _) => out.emit(&ZabbixValue { host: name, key: args.key.clone(), value })?,
@@ -147,6 +151,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         printed_count += 1;
     }
+
     cli::verbose(format!(
         "{target_count} targets = {printed_count} discoveries + {} refused",
         target_count - printed_count
@@ -154,6 +159,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     for record in passthrough {
         out.emit(&serde_json::from_str::<Value>(&record).invalid("printing the records")?)?;
     }
+
     args.state.commit(out, STATE_VERSION, &state)?;
     Ok(Answer::from(printed_count == target_count))
 }
@@ -171,6 +177,7 @@ fn read_input(
         if number == MAX_RECORDS {
             return Err(Error::invalid(&context, format!("more than {MAX_RECORDS} records")));
         }
+
         let record_context = || format!("{context} record {}", number + 1);
         match record["record"].as_str() {
             Some("metric") => {
@@ -203,9 +210,11 @@ fn read_input(
                 ));
             }
         }
+
         if args.passthrough {
             passthrough.push(record.to_string());
         }
     }
+
     Ok((targets, passthrough))
 }

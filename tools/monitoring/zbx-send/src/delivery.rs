@@ -82,6 +82,7 @@ impl Delivery {
                 return Ok(dropped.into_iter().cloned().collect());
             }
         }
+
         Err(Error::unavailable("sending", "Zabbix's items or proxies change all the time"))
     }
 
@@ -114,6 +115,7 @@ impl Delivery {
             }
             Err(error) => return Err(error),
         };
+
         // Zabbix redirects by the first host alone, and drops the values of hosts that other proxies monitor.
         if self.values_of_unknown_items(&batch).len() != failed {
             if route.is_some() {
@@ -121,6 +123,7 @@ impl Delivery {
             }
             self.locate(&batch, route.as_ref())?;
         }
+
         let (local, mut to_resend): (Vec<_>, Vec<_>) =
             batch.into_iter().partition(|value| self.route(&value.host) == route.as_ref());
         let failed = failed.saturating_sub(to_resend.len());
@@ -139,6 +142,7 @@ impl Delivery {
                 to_resend.extend(local);
             }
         }
+
         Ok(to_resend)
     }
 
@@ -155,6 +159,7 @@ impl Delivery {
                 self.routes.insert(host.clone(), route);
             }
         }
+
         Ok(())
     }
 
@@ -173,6 +178,7 @@ impl Delivery {
             .rev()
             .filter(|value| seen_items.insert((&value.host, &value.key)))
             .collect();
+
         let mut count_unknown = |subset: &[&Value]| {
             let probes: Vec<_> = subset.iter().map(|value| Probe::for_value(value)).collect();
             match self.send_with_retries(proxy, &probes)? {
@@ -183,11 +189,13 @@ impl Delivery {
                 }
             }
         };
+
         let unknown_count = count_unknown(&items)?;
         let indices = zabbix::find_rejected(&items, unknown_count, count_unknown)?;
         for item in &items {
             self.unknown_items.remove(&(item.host.clone(), item.key.clone()));
         }
+
         let unknown_keys =
             indices.into_iter().map(|index| (items[index].host.clone(), items[index].key.clone()));
         self.unknown_items.extend(unknown_keys);
@@ -198,6 +206,7 @@ impl Delivery {
         let json = zabbix::encode_request(data);
         let mut retry =
             Retry::new(RETRY_BACKOFF.0, RETRY_BACKOFF.1).stop(&*self.stop).max_attempts(self.max_attempts);
+
         loop {
             let mut failures = match self.sender.send(proxy, &json, data.len()) {
                 Ok(reply) => return Ok(reply),
@@ -206,6 +215,7 @@ impl Delivery {
             let Some((server, error)) = failures.pop() else {
                 return Err(Error::invalid("sending", "no server given"));
             };
+
             if let Err(error) = retry.after(error) {
                 for (server, error) in &failures {
                     cli::warn(format!("asking {server}: {error}"));

@@ -183,12 +183,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         .flat_map(|Server(nodes)| nodes)
         .map(|node| (node.host.clone(), node.port))
         .collect();
+
     if args.url.is_none() && !args.tls && args.access.tls.is_given() {
         cli::warn_with_hint("the certificate options are not used", "add --tls");
     }
     if args.url.is_none() && args.access.proxy.is_given() {
         cli::warn("--proxy is not used: it applies to --url only");
     }
+
     let tls = tls_config(args)?;
     let sender = Sender::new(servers, tls.as_ref(), args.compress, *args.access.request_timeout, &stop)
         .context("preparing to send")?;
@@ -218,9 +220,11 @@ fn tls_config(args: &Args) -> cli::Result<Option<Tls>> {
         })?;
         return Ok(Some(Tls::Psk { identity: identity.clone(), key: psk_bytes }));
     }
+
     if !args.tls {
         return Ok(None);
     }
+
     let options = args.access.client_options()?;
     Ok(Some(Tls::Certificates {
         server: ServerIdentity {
@@ -246,6 +250,7 @@ mod tests {
         ] {
             assert_eq!(text.parse::<Server>().unwrap().0[0].to_string(), expected);
         }
+
         assert_eq!(
             "a;b:7".parse::<Server>().unwrap().0,
             ["a:10051", "b:7"].map(|node| node.parse().unwrap())

@@ -100,6 +100,7 @@ impl ValueParser {
         let Some([host, key, time @ .., value]) = fields.as_deref() else {
             return Err(RowError::whole_row(format!("expected {layout}")));
         };
+
         let host = match host.as_str() {
             "-" => self.host_template.render(|_| String::new()),
             name => name.to_owned(),
@@ -107,11 +108,13 @@ impl ValueParser {
         if host.is_empty() {
             return Err(invalid_field("host", "`-` needs --host NAME"));
         }
+
         let ns = time
             .get(1)
             .map(|ns| ns.parse().map_err(|_| invalid_field("ns", "not a whole number")))
             .transpose()?;
         let (clock, ns) = self.timestamp(None, time.first().map(String::as_str), ns)?;
+
         Ok(ParsedLine::Value(Value {
             host,
             key: key.clone(),
@@ -126,6 +129,7 @@ impl ValueParser {
         let row: Row =
             serde_json::from_slice(line).map_err(|error| RowError::whole_row(error.to_string()))?;
         let invalid_line = |error: serde_json::Error| RowError::whole_row(error.to_string());
+
         match row.record.as_deref() {
             Some("metric") => {
                 self.convert_metric(&serde_json::from_slice::<Metric>(line).map_err(invalid_line)?)
@@ -153,6 +157,7 @@ impl ValueParser {
             self.finish_scrape();
             self.current_scrape = (metric.target.clone(), metric.time.clone());
         }
+
         let value = self.metric_value(metric)?;
         if metric.name == PART_HEALTH {
             self.healths.add_rated(&value);
@@ -164,6 +169,7 @@ impl ValueParser {
             self.healths
                 .add_derived(Value { is_optional: health.verdict() == Some(Health::Ok), ..health_value });
         }
+
         Ok(ParsedLine::Value(value))
     }
 
@@ -180,6 +186,7 @@ impl ValueParser {
             Some(value) => (value.to_string(), 0),
             None => (UNREADABLE_REASON.to_owned(), 1),
         };
+
         Ok(Value {
             host: self.host_template.render(|name| metric_item.field(name)),
             key,
@@ -201,6 +208,7 @@ impl ValueParser {
             Some("1" | "\"1\"") => 1,
             Some(_) => return Err(invalid_field("state", "0 or 1, if the item is not supported")),
         };
+
         let (value, state) = match row.value.map(RawValue::get) {
             None => return Err(missing_field("value")),
             Some("null") => (UNREADABLE_REASON.to_owned(), 1),
@@ -227,12 +235,14 @@ impl ValueParser {
                 _ => Err(invalid_field("ns", "more nanoseconds than a second has")),
             };
         }
+
         let time = match time {
             Some(text) => values::time::parse_system_time(text)
                 .ok_or_else(|| invalid_field("time", "not a time in RFC 3339 format"))?,
             None => SystemTime::now(),
         };
         let since_epoch = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+
         // Keep the measured milliseconds, and use the digits below them for the input order.
         let ns = since_epoch.subsec_millis() * 1_000_000 + self.sequence % 1_000_000;
         Ok((i64::try_from(since_epoch.as_secs()).unwrap_or_default(), ns))
@@ -296,6 +306,7 @@ mod tests {
                 "labels": {"id": id}, "time": "2026-01-01T00:00:00Z", "health": health});
             parser.parse_line(line.to_string().as_bytes()).unwrap();
         }
+
         parser.finish_scrape();
         let healths = parser.take_finished_healths();
         let healths: Vec<_> =

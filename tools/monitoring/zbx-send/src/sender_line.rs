@@ -20,6 +20,7 @@ fn starts_with_sender_line(head: &[u8]) -> bool {
     let is_name = |text: &str, others: &str| {
         !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || others.contains(c))
     };
+
     // The value may be cut off.
     let fields = (3..=5)
         .find_map(|count| split_fields(line, count).or_else(|| split_fields(&format!("{line}\""), count)));
@@ -61,6 +62,7 @@ pub(crate) fn open(
     if file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0) {
         cli::warn(format!("{context}: it is empty"));
     }
+
     let mut rest = InterruptibleReader::new(file, stop);
     let mut head = Vec::new();
     while head.len() < MAX_HEAD_BYTES && !head.trim_ascii_start().contains(&b'\n') {
@@ -70,6 +72,7 @@ pub(crate) fn open(
             bytes_read => head.extend(&chunk[..bytes_read]),
         }
     }
+
     let is_sender_input = is_sender_input || starts_with_sender_line(&head);
     let file = PeekedFile { head: Cursor::new(head), rest };
     Ok((if is_sender_input { InputReader::text(file) } else { InputReader::records(file) }, is_sender_input))

@@ -104,6 +104,7 @@ impl<'a> Shipper<'a> {
         let context = format!("reading {input}");
         let reader;
         (reader, self.is_sender_input) = sender_line::open(input, self.args.with_timestamps, &self.stop)?;
+
         let mut lines = LineReader::new(reader, MAX_LINE_BYTES);
         loop {
             while let Some(line) = lines.next_line() {
@@ -118,9 +119,11 @@ impl<'a> Shipper<'a> {
                 break;
             }
         }
+
         if let Some(line) = lines.unterminated_line() {
             self.process_line(&line, &context)?;
         }
+
         self.flush_all()?;
         self.rejects.as_mut().map_or(Ok(()), RejectWriter::sync)
     }
@@ -129,6 +132,7 @@ impl<'a> Shipper<'a> {
         let Some((_lock, files)) = self.spool.as_ref().map(Spool::lock_pending).transpose()?.flatten() else {
             return Ok(());
         };
+
         for file in files {
             match spool::load(&file) {
                 Ok(None) => {}
@@ -146,6 +150,7 @@ impl<'a> Shipper<'a> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -153,6 +158,7 @@ impl<'a> Shipper<'a> {
         if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
+
         self.counts.lines_read += 1;
         let parsed_line = if line.is_too_long() {
             Err(RowError::whole_row("longer than 16 MiB"))
@@ -162,6 +168,7 @@ impl<'a> Shipper<'a> {
         } else {
             self.parser.parse_line(line.bytes)
         };
+
         self.batch_sensor_healths();
         match parsed_line {
             Ok(ParsedLine::Value(value)) => {
@@ -189,6 +196,7 @@ impl<'a> Shipper<'a> {
                 .hint("--reject FILE keeps such lines and continues"));
             }
         }
+
         if self.batch.len() >= MAX_BATCH_VALUES || self.batch_bytes >= MAX_BATCH_BYTES {
             self.flush()
         } else {
@@ -215,6 +223,7 @@ impl<'a> Shipper<'a> {
         if self.batch.is_empty() {
             return Ok(());
         }
+
         let values = std::mem::take(&mut self.batch);
         let file = match self.spool.as_mut().map(|spool| spool.save(&values)).transpose() {
             Ok(file) => file,
@@ -236,6 +245,7 @@ impl<'a> Shipper<'a> {
             self.counts.spooled += value_count;
             return Ok(());
         }
+
         // Probing resets the "not supported" state of items, so query that state first.
         let support = &mut self.support_checker;
         let before_search = || match support {
@@ -245,6 +255,7 @@ impl<'a> Shipper<'a> {
             }
             None => Ok(()),
         };
+
         match self.delivery.send_values(&batch.values, before_search) {
             Ok(dropped) => self.complete_batch(batch, dropped),
             Err(error) if batch.file.is_some() => {
@@ -269,14 +280,17 @@ impl<'a> Shipper<'a> {
         if let Some(support) = &mut self.support_checker {
             support.record_sent(&batch.values);
         }
+
         self.counts.optional_without_item += dropped.extract_if(.., |value| value.is_optional).count() as u64;
         if dropped.is_empty() {
             return batch.file.as_deref().map_or(Ok(()), spool::remove);
         }
+
         // The whole batch stays if this fails. Sending a value twice is harmless.
         if let Some(Err(error)) = batch.file.as_ref().map(|file| spool::replace(file, &dropped)) {
             cli::warn(error.to_string());
         }
+
         self.dropped_batches.push(Batch { values: dropped, file: batch.file });
         Ok(())
     }
@@ -291,6 +305,7 @@ impl<'a> Shipper<'a> {
                 format!("{} log entries are not sent: Zabbix has no item for them", self.log_entries);
             cli::warn_with_hint(message, "read --groups logs in a run of its own, whose output is stored");
         }
+
         if let Some(error) = self.send_error.take() {
             return Err(match self.counts.spooled {
                 0 => error,
@@ -299,6 +314,7 @@ impl<'a> Shipper<'a> {
                 }
             });
         }
+
         if let Some(support) = &mut self.support_checker {
             for item in support.check()? {
                 is_ok = false;
@@ -315,6 +331,7 @@ impl<'a> Shipper<'a> {
         for value in dropped_batches.iter().flat_map(|batch| &batch.values) {
             *value_counts_by_item.entry((&value.host, &value.key)).or_default() += 1;
         }
+
         for (&(host, key), &values) in &value_counts_by_item {
             self.counts.without_item += values;
             out.emit(&ZabbixItem {
@@ -325,12 +342,14 @@ impl<'a> Shipper<'a> {
                 values: Some(values),
             })?;
         }
+
         if !value_counts_by_item.is_empty() {
             cli::warn_with_hint(
                 format!("Zabbix has no items for {} values", self.counts.without_item),
                 "Zabbix accepts values about a minute after discovery: use --discovery-timeout 2m",
             );
         }
+
         // Dropped values leave the spool only after the wait for their items, and once the report is
         // delivered.
         if out.wait_until_consumed()? && self.has_awaited_items {
@@ -343,6 +362,7 @@ impl<'a> Shipper<'a> {
         let mut retry = Retry::new(AWAIT_ITEMS_BACKOFF.0, AWAIT_ITEMS_BACKOFF.1)
             .stop(Arc::clone(&self.stop))
             .timeout(*self.args.discovery_timeout);
+
         while !self.dropped_batches.is_empty() && self.send_error.is_none() && retry.wait(None).is_ok() {
             for batch in std::mem::take(&mut self.dropped_batches) {
                 if self.send_error.is_some() && batch.file.is_none() {
@@ -370,6 +390,7 @@ impl Counts {
             other_records,
             rejected,
         } = self;
+
         let term = |count: &u64, what| if *count == 0 { String::new() } else { format!(" + {count} {what}") };
         let derived = term(sensor_healths, "sensor healths");
         let optional = term(optional_without_item, "healthy sensors without a health item");

@@ -39,10 +39,12 @@ impl Spool {
             Err(error) if error.is_disk_full() || !self.dir.exists() => return Ok(None),
             lock => lock.context(&context)?,
         };
+
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.dir).context(&context)? {
             files.push(entry.context(&context)?.path());
         }
+
         files.retain(|path| path.extension().is_some_and(|extension| extension == "ndjson"));
         files.sort();
         Ok(Some((lock, files)))

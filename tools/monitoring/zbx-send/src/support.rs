@@ -99,6 +99,7 @@ impl SupportChecker {
             deadline,
             stop,
         };
+
         let api = Api::open(&self.url, access.client_options()?, access.login()?, access.token()?, policy)
             .context(&context)?;
         let names: Vec<_> = self.sent_clocks.keys().collect();
@@ -109,6 +110,7 @@ impl SupportChecker {
             "output": ["key_", "state", "error", "lastclock"], "selectHosts": ["host"], "hostids": ids,
             "filter": {"type": [TRAPPER_ITEM_TYPE]},
         });
+
         let mut polls = 0;
         loop {
             polls += 1;
@@ -130,6 +132,7 @@ impl SupportChecker {
             let Some(clock) = self.sent_clocks.get(&host).and_then(|items| items.get(&item.key)) else {
                 continue;
             };
+
             if item.state == "1" {
                 unsupported_items.push(ZabbixItem {
                     host,
@@ -142,6 +145,7 @@ impl SupportChecker {
                 all_arrived &= item.lastclock.parse().is_ok_and(|last: i64| last >= *clock);
             }
         }
+
         (unsupported_items, all_arrived)
     }
 }
@@ -160,6 +164,7 @@ mod tests {
             #[command(flatten)]
             access: ConnectionArgs,
         }
+
         let access = <Args as clap::Parser>::parse_from(["t"]).access;
         let stop = Arc::new(StopSignal::on_signals().unwrap());
         let mut checker = SupportChecker::new(&"http://127.0.0.1:1".parse().unwrap(), &access, &stop);
@@ -170,6 +175,7 @@ mod tests {
             state,
             ..Value::default()
         };
+
         checker.record_sent(&[value("a", 0), value("b", 0), value("c", 1)]);
         let item = |key: &str, state: &str, last: &str| json!({"key_": key, "state": state, "error": "no number", "lastclock": last, "hosts": [{"host": "h"}]});
         let items =

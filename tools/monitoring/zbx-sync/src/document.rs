@@ -27,6 +27,7 @@ pub(crate) fn desired_host(
     if record.cluster.is_empty() {
         return Err("its cluster is empty".to_owned());
     }
+
     let mut host = Host::default();
     for group in options.groups.iter().flat_map(|text| expand_pattern(text, record)) {
         if group.split('/').any(str::is_empty) {
@@ -39,12 +40,14 @@ pub(crate) fn desired_host(
     {
         host.add(Section::Templates, template);
     }
+
     host.add_tag(OWNER_TAG, &record.cluster);
     for tag in &options.tags {
         for value in expand_pattern(&tag.value_template, record) {
             host.add_tag(&tag.name, &value);
         }
     }
+
     let secret = Entry { renew: options.renew_secrets, ..Content::Secret { secret: true }.into() };
     for (name, _) in options.snmp_v3.secrets() {
         host.insert(Section::Macros, name, secret.clone());
@@ -54,9 +57,11 @@ pub(crate) fn desired_host(
         let entry = if user_macro.secret.is_some() { secret.clone() } else { Content::Text { value }.into() };
         host.insert(Section::Macros, &user_macro.name, entry);
     }
+
     if let Some(psk) = psk {
         host.insert(Section::Macros, PSK_MACRO, Content::Text { value: psk.fingerprint() });
     }
+
     for &interface in &options.interfaces {
         let (kind, _, port) = INTERFACE_TYPES[interface as usize];
         if let Some(address) = interface_address(interface, record) {

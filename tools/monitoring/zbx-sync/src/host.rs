@@ -87,6 +87,7 @@ impl Host {
                 StoredSection::List(list) => list.into_iter().for_each(|entry| host.add_listed(entry)),
             }
         }
+
         Ok(host)
     }
 
@@ -178,6 +179,7 @@ impl Host {
         {
             return false;
         }
+
         let is_owner_tag = section == Section::Tags && name.starts_with(&format!("{OWNER_TAG}="));
         is_owner_tag
             || match self.macro_value(MANAGED_MACRO) {
@@ -224,6 +226,7 @@ impl Host {
                 hashes.push(short_hash(section.name(), name));
             }
         }
+
         merged_host.insert(Section::Macros, MANAGED_MACRO, Content::Text { value: hashes.join(" ") });
         merged_host.record_unlinked_templates(self);
         psk::update_settings(&mut merged_host, self);
@@ -262,6 +265,7 @@ impl Host {
             ];
             fields.into_iter().flatten().map(move |field| format!("{field} of {name}"))
         });
+
         // New hosts get their inventory mode from Zabbix's settings.
         let is_managed = |name: &str| psk::fingerprint(self).is_some() && psk::TLS_SETTINGS.contains(&name);
         let settings =

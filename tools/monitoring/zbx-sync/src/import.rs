@@ -49,6 +49,7 @@ impl Import {
         let source = file.read_text(MAX_EXPORT_BYTES)?;
         let format = if source.trim_start().starts_with('{') { "json" } else { "yaml" };
         let groups = if server.api.has_template_groups() { "template_groups" } else { "groups" };
+
         // Nothing is deleted, since an item would take its history along.
         let write = json!({"createMissing": true, "updateExisting": true});
         let rules = json!({groups: {"createMissing": true}, "templates": write, "items": write, "discoveryRules": write,
@@ -98,6 +99,7 @@ fn normalised(object: &Value, defaults: &[(&str, &str)]) -> Value {
     if let Some(fields) = object.as_object_mut() {
         fields.retain(|name, value| !defaults.iter().any(|default| name == default.0 && value == default.1));
     }
+
     let has_formula = object["filter"]["evaltype"] == "FORMULA";
     if let Some(conditions) = object.pointer_mut("/filter/conditions").and_then(Value::as_array_mut) {
         if !has_formula {
@@ -108,5 +110,6 @@ fn normalised(object: &Value, defaults: &[(&str, &str)]) -> Value {
         conditions
             .sort_by_key(|condition| ["macro", "operator", "value"].map(|name| condition[name].to_string()));
     }
+
     object
 }

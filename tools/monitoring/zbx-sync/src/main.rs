@@ -243,6 +243,7 @@ fn parse_macro(text: &str) -> Result<Assignment, String> {
     if !text.contains('=') && text.starts_with("{$") && text.ends_with('}') {
         return format!("{text}=").parse();
     }
+
     let assignment: Assignment = text.parse()?;
     if [MANAGED_MACRO, UNLINKED_MACRO, PSK_MACRO, AUTH_MACRO, PRIVACY_MACRO]
         .contains(&assignment.name.as_str())
@@ -253,6 +254,7 @@ fn parse_macro(text: &str) -> Result<Assignment, String> {
         let message = format!("the value of {} is empty: is a variable unset?", assignment.name);
         cli::warn_with_hint(message, "if you mean it, give --macro the name without `=`");
     }
+
     Ok(assignment)
 }
 
@@ -277,6 +279,7 @@ fn sync_hosts(command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Resul
     };
     let is_undoing = sync_options.is_none();
     let mut imported = Vec::new();
+
     let mut pending = Vec::new();
     let open = |options: &SyncOptions, cycle: &cli::RunContext| {
         let store = open_store(options, cycle, is_undoing)?;
@@ -288,6 +291,7 @@ fn sync_hosts(command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Resul
                 imported = std::mem::replace(&mut pending, import.changes(&store.server)?);
             }
         }
+
         if pending.is_empty() {
             let names = options
                 .templates
@@ -299,6 +303,7 @@ fn sync_hosts(command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Resul
         }
         Ok(store)
     };
+
     let result = command.run(env!("CARGO_PKG_NAME"), out, open, |input| desired_hosts(input, sync_options));
     for change in &imported {
         out.emit(change)?;
@@ -310,6 +315,7 @@ fn sync_hosts(command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Resul
     } else {
         out.emit_findings(pending.iter().map(|change| TEMPLATE_RULE.pass_if(&change.target, false)))?;
     }
+
     result.map(|answer| if pending.is_empty() { answer } else { Answer::No })
 }
 
@@ -323,9 +329,11 @@ fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) 
         let secret_text = cli::read_required_secret(source)?;
         secrets.insert(name.to_owned(), secret_text);
     }
+
     let server = Server::open(&options.url, &options.access, cycle)?;
     let is_renewing = options.renew_secrets && !is_undoing;
     let is_pruning = options.prune;
+
     Ok(Store {
         server,
         secrets,
@@ -346,9 +354,11 @@ fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Ve
     if options.snmp_v3.details().is_some() && !options.interfaces.contains(&InterfaceType::Snmp) {
         return Err(Error::invalid("reading arguments", "--snmp-user needs `--interfaces snmp`"));
     }
+
     if let Some(name) = document::find_unknown_placeholder(options, &records) {
         return Err(Error::invalid("reading arguments", format!("no host has a field or a label `{name}`")));
     }
+
     let mut hosts = BTreeMap::new();
     let psk = options.read_psk()?;
     for record in &records {
@@ -361,6 +371,7 @@ fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Ve
             ));
         }
     }
+
     if let Some(template) = &options.cluster_template {
         for record in &records {
             let host = document::cluster_host(&record.cluster, template, psk.as_ref());

@@ -67,6 +67,7 @@ pub(crate) fn parameters(desired: &Host, live: Option<&Host>, psk: Option<&Psk>)
     let live_fingerprint = live.and_then(fingerprint);
     let setting = |name| desired.setting(name).unwrap_or(UNENCRYPTED);
     let modes = json!({"tls_connect": setting("tls_connect"), "tls_accept": setting("tls_accept")});
+
     match fingerprint(desired) {
         None if live_fingerprint.is_none() => Some(json!({})),
         // Undo returns to a key that was set by hand, which is lost.

@@ -121,9 +121,11 @@ impl HostReply {
         for template in &self.templates {
             host.add(Section::Templates, &template.host);
         }
+
         for tag in &self.tags {
             host.add_tag(&tag.tag, &tag.value);
         }
+
         for Macro { hostmacroid, name, value, description } in self.macros {
             let content = match value {
                 MacroValue::Text { value } => Content::Text { value },
@@ -134,6 +136,7 @@ impl HostReply {
             host.insert(Section::Macros, &name, Entry { description, ..content.into() });
             entry_ids.insert((Section::Macros, name), hostmacroid);
         }
+
         self.interfaces.sort_by_key(|interface| interface.interfaceid.parse::<u64>().ok());
         for interface in self.interfaces {
             let known_type = INTERFACE_TYPES.iter().find(|(_, kind, _)| interface.kind == *kind);
@@ -151,6 +154,7 @@ impl HostReply {
                 settings.insert(name.to_owned(), redact_password(name, value));
             }
         }
+
         // Items fill an automatic inventory, so its content is not a manual edit.
         if settings.get("inventory_mode").is_none_or(|mode| mode != "1") {
             let inventory = self.properties.get("inventory").and_then(Value::as_object).into_iter().flatten();
@@ -162,6 +166,7 @@ impl HostReply {
                 settings.insert("inventory".to_owned(), inventory.into());
             }
         }
+
         settings
     }
 }
@@ -173,6 +178,7 @@ impl Interface {
         let details: Fields =
             details.map(|(name, value)| (name.clone(), redact_password(name, value))).collect();
         let is_default = default_snmp_details().as_object() == Some(&details);
+
         Entry {
             dns: Some(self.dns.clone()).filter(|name| !name.is_empty()),
             useip: Some(self.useip.clone()).filter(|useip| useip != "1"),
@@ -206,6 +212,7 @@ mod tests {
                 "macros": [user_macro], "interfaces": []})
         };
         assert!(HostReply::deserialize(host("1")).is_ok() && HostReply::deserialize(host("0")).is_err());
+
         for field in ["status", "hostgroups"] {
             let mut host = host("1");
             host.as_object_mut().unwrap().remove(field);

@@ -47,6 +47,7 @@ impl Request<'_> {
             _ if self.live_host.is_some() => self.lost_secrets.push("its earlier pre-shared key".to_owned()),
             _ => {}
         }
+
         let host = self.desired_host;
         if self.has_changed(Section::Tags) {
             parameters["tags"] = host.section(Section::Tags).map(|(_, tag)| json!(tag)).collect();
@@ -55,6 +56,7 @@ impl Request<'_> {
             let macros = host.section(Section::Macros);
             parameters["macros"] = macros.filter_map(|(name, entry)| self.user_macro(name, entry)).collect();
         }
+
         if self.has_changed(Section::Interfaces) {
             let interfaces = host.section(Section::Interfaces);
             parameters["interfaces"] =
@@ -73,6 +75,7 @@ impl Request<'_> {
             settings.insert("status".to_owned(), "1".into());
             self.lost_secrets.push("its pre-shared key (the host is disabled)".to_owned());
         }
+
         settings.insert("host".to_owned(), name.into());
         settings.into()
     }
@@ -89,6 +92,7 @@ impl Request<'_> {
         if let Some(id) = self.entry_id(Section::Macros, name) {
             params["hostmacroid"] = id.into();
         }
+
         let live_macro = self.live_host.and_then(|live| live.host.get(Section::Macros, name));
         let (kind, value) = match &entry.content {
             Some(Content::Text { value }) => ("0", Some(value)),
@@ -100,6 +104,7 @@ impl Request<'_> {
                 return None;
             }
         };
+
         params["type"] = kind.into();
         if let Some(value) = value {
             params["value"] = value.as_str().into();
@@ -124,9 +129,11 @@ impl Request<'_> {
             "ip": address,
             "port": port,
         });
+
         if let Some(id) = self.entry_id(Section::Interfaces, name) {
             params["interfaceid"] = id.into();
         }
+
         let needs_details = live_interface.is_none_or(|live| {
             live.details != entry.details && (snmp_v3::is_managed(live) || snmp_v3::is_managed(entry))
         });
@@ -138,6 +145,7 @@ impl Request<'_> {
                 params["details"][field] = value;
             }
         }
+
         Some(params)
     }
 

@@ -95,6 +95,7 @@ impl Server {
         if names.is_empty() {
             return Ok(Vec::new());
         }
+
         let parameters = json!({"output": ["host", "templateid"], "filter": {"host": names}});
         let templates: Vec<Template> = self.query_list("template.get", &parameters)?;
         if let Some(name) = names.iter().find(|name| templates.iter().all(|template| template.host != **name))
@@ -105,6 +106,7 @@ impl Server {
                 error.hint("`zbx-lld --template` prints `Bareplane machine`: give that file to --import")
             );
         }
+
         Ok(templates.iter().map(|template| json!({"templateid": template.templateid})).collect())
     }
 
@@ -153,6 +155,7 @@ impl Server {
             "selectItems": ["key_", "templateid", "flags"], rules: ["key_", "templateid"],
             "selectTriggers": ["description", "templateid", "flags"], "selectHttpTests": ["name", "templateid"],
         });
+
         let is_defined_here = |check: &Check| {
             method == "template.get" || check.templateid == "0" && check.flags.as_deref() != Some("4")
         };
@@ -173,6 +176,7 @@ impl Server {
                 descriptions.extend(checks.map(|check| format!("{kind} {}", check.name)));
             }
         }
+
         Ok(descriptions)
     }
 

@@ -49,6 +49,7 @@ impl SnmpV3Args {
             AuthProtocol::Sha384 => "4",
             AuthProtocol::Sha512 => "5",
         };
+
         let mut details = json!({
             "version": "3", "securityname": self.snmp_user.as_ref()?, "securitylevel": "1",
             "authprotocol": auth_protocol, "authpassphrase": AUTH_MACRO,
@@ -66,6 +67,7 @@ impl SnmpV3Args {
             }
             .into();
         }
+
         details.as_object().cloned()
     }
 }

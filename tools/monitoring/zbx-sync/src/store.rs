@@ -55,11 +55,13 @@ impl Store {
         if let Some(entry) = host.orphaned_entry() {
             return Ok(Some(rejection(name, format!("{entry} was edited since"), "remove it in Zabbix")));
         }
+
         let live_host = self.server.host(name)?;
         if let Some(live_host) = &live_host {
             host.keep_manual_entries(&live_host.host);
             host.record_unlinked_templates(&live_host.host);
         }
+
         let mut request = Request {
             desired_host: &host,
             live_host: live_host.as_ref(),
@@ -71,9 +73,11 @@ impl Store {
         if request.has_changed(Section::Templates) {
             parameters["templates"] = self.server.templates(&host.names(Section::Templates))?.into();
         }
+
         if request.has_changed(Section::Groups) {
             parameters["groups"] = self.server.groups(&host.names(Section::Groups))?.into();
         }
+
         let method = if live_host.is_some() { "host.update" } else { "host.create" };
         if let Some(reason) = self.server.send_change(name, method, &parameters)? {
             return Ok(Some(rejection(name, reason, "resolve it in Zabbix, and run the command again")));
@@ -83,6 +87,7 @@ impl Store {
         {
             cli::warn_finding(&finding);
         }
+
         let reason = format!("restored without {}", request.lost_secrets.join(", "));
         if request.lost_secrets.is_empty() {
             return Ok(None);
@@ -101,6 +106,7 @@ impl Store {
                 return Ok(Some(rejection(name, reason, "delete the host in Zabbix if that is not needed")));
             }
         }
+
         let rejection_reason = self.server.send_change(name, "host.delete", &json!([live_host.id]))?;
         Ok(rejection_reason
             .map(|reason| rejection(name, reason, "resolve it in Zabbix, and run the command again")))
@@ -112,10 +118,12 @@ impl Store {
         for object in desired.iter().filter_map(|entry| entry.object.as_ref()) {
             clusters.extend(Host::from_value(object)?.clusters().into_iter().map(str::to_owned));
         }
+
         let mut names = self.server.tagged_hosts(&clusters)?;
         for entry in desired {
             names.remove(&entry.name);
         }
+
         // It is in no records, and a run without --cluster-template must not prune it.
         names.retain(|name| clusters.iter().all(|cluster| *name != records::cluster_host_name(cluster)));
         let mut unlisted_names = Vec::new();
@@ -127,6 +135,7 @@ impl Store {
                 unlisted_names.push(name);
             }
         }
+
         Ok(unlisted_names)
     }
 
@@ -137,6 +146,7 @@ impl Store {
         if templates.is_empty() {
             return Ok(None);
         }
+
         let remaining_checks =
             &self.server.checks("template.get", &templates)? & &self.server.checks("host.get", &[name])?;
         if remaining_checks.is_empty() {
@@ -210,6 +220,7 @@ impl ObjectServer for Store {
         let desired = Host::from_value(desired).map_err(refuse)?;
         let mut owners = live.clusters();
         owners.remove("");
+
         if !owners.is_empty() && owners.is_disjoint(&desired.clusters()) {
             let reason = format!("it belongs to cluster {}", Vec::from_iter(owners).join(", "));
             let fix = format!("give the hosts different names, or change its tag `{OWNER_TAG}` to move it");
@@ -233,6 +244,7 @@ impl ObjectServer for Store {
             }
             findings.extend(self.unlinked_checks(name, &host)?);
         }
+
         // A warning only: the records may be a selection, such as the hosts of one role.
         if !self.is_pruning {
             findings.extend(

@@ -116,6 +116,7 @@ pub(crate) fn command(name: &str) -> Result<Command> {
         };
         return Err(Error::invalid("reading arguments", format!("no such command: {name}")).hint(hint));
     };
+
     let path = entry.locate().ok_or_else(|| {
         Error::invalid(format!("running {name}"), "it is not installed")
             .hint(cluster_records::install_hint(entry.install_area()))
@@ -128,6 +129,7 @@ pub(crate) fn command(name: &str) -> Result<Command> {
         directories.push(directory.to_owned());
         command.envs(env::join_paths(directories).ok().map(|search_path| ("PATH", search_path)));
     }
+
     Ok(command)
 }
 

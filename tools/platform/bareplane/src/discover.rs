@@ -69,12 +69,14 @@ pub(crate) fn choose_links(hosts: &mut [&mut Facts], wanted: &[Cidr]) -> Option<
     for link in hosts.iter().flat_map(|host| &host.links) {
         *owners.entry(link.address).or_default() += 1;
     }
+
     let is_shared = |link: &Link| owners[&link.address] > 1;
     for host in &mut *hosts {
         host.links.sort_by_key(|link| {
             (!wanted.iter().any(|network| network.contains(link.address)), is_shared(link))
         });
     }
+
     let [first, _, ..] = &*hosts else { return None };
     let is_common = |network: &Cidr| {
         network.family() == first.links[0].network.family()
@@ -113,6 +115,7 @@ fn client_port(destination: &str, args: &InitArgs) -> Option<u16> {
 pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
     let context = format!("asking {destination}");
     let (host, port) = host_and_port(destination);
+
     // In a document, port 22 leaves the choice to ssh's configuration.
     if let Some(other) = port.filter(|port| *port == 22).and_then(|_| client_port(host, args))
         && other != 22
@@ -122,6 +125,7 @@ pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
             Error::invalid(context, reason).hint("give port 22 a Host entry of its own, and name that")
         );
     }
+
     let mut command = ssh_command(destination, args, &[]);
     command.arg("sh");
     let options = RunOptions { input: SCRIPT.into(), ..RunOptions::with_timeout(TIMEOUT) };
@@ -142,6 +146,7 @@ pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
             failure => failure.and_then(ssh::classify::hint).into_iter().fold(error, Error::hint),
         });
     }
+
     let facts = parse(&String::from_utf8_lossy(&output.stdout), args.vip)
         .ok_or_else(|| Error::invalid(context, "`ip address` shows no address; is iproute2 installed?"))?;
     Ok(Facts { port: port.or_else(|| client_port(destination, args)).unwrap_or(22), ..facts })
@@ -162,9 +167,11 @@ fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
             network: Cidr::enclosing(address, prefix.parse().ok()?)?,
         })
     });
+
     let reached: Option<IpAddr> = word("ssh", 3).and_then(|address| address.parse().ok());
     let default_interface =
         lines("route").find_map(|words| words.into_iter().skip_while(|word| *word != "dev").nth(1));
+
     // A balancer may hold the virtual address already.
     let mut links: Vec<_> = addresses.filter(|link| Some(link.address) != vip).collect();
     links.retain(|link| !CLUSTER_INTERFACES.iter().any(|prefix| link.interface.starts_with(prefix)));
@@ -177,6 +184,7 @@ fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
             address.is_ipv6(),
         )
     });
+
     let port = word("ssh", 4).and_then(|port| port.parse().ok()).unwrap_or(22);
     Some(Facts {
         hostname: word("name", 1)?,

@@ -26,6 +26,7 @@ pub(crate) fn print(words: &[String], is_text: bool, out: &mut Out) -> cli::Resu
             out.emit(&entry.record())?;
         }
     }
+
     Ok(Answer::from(!entries.is_empty()))
 }
 
@@ -64,8 +65,10 @@ fn render(entries: &[Entry]) -> String {
                 crate::columns(),
             );
         }
+
         text.push('\n');
     }
+
     if entries.iter().any(|entry| entry.locate().is_none()) {
         text += &cli::wrap_text(
             "[needs bareplane-AREA]: ",
@@ -99,6 +102,7 @@ mod tests {
         ] {
             assert!(found(query).contains(&name), "{query}");
         }
+
         assert_eq!(found("renew cert downtime"), ["cluster-renew"]);
         assert!(found("ackup").is_empty());
     }

@@ -69,6 +69,7 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
     let platform = args.remote.document()?;
     let mut results = args.remote.run_script(&platform, SCRIPT, &[STATE_DIR], *args.timeout)?;
     results.push(read_local(&platform.cluster.name, *args.timeout)?);
+
     let hosts: BTreeMap<_, _> = platform.host_entries().map(|host| (host.name.clone(), host)).collect();
     let mut entries = Vec::new();
     let mut applies = Vec::new();
@@ -88,11 +89,13 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
                 problems.push(format!("{path} is damaged, or from a later release"));
             }
         }
+
         is_complete &= problems.is_empty();
         for problem in problems.iter() {
             cli::warn(format!("{}: history incomplete: {problem}", result.host));
         }
     }
+
     let mut entries = merge_runs(entries, applies);
     let oldest = args.since.and_then(|since| SystemTime::now().checked_sub(*since));
     entries.retain(|entry| {
@@ -102,6 +105,7 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
     entries.sort_by_cached_key(|entry| {
         (values::time::parse_system_time(&entry.time), entry.host.clone(), entry.journal)
     });
+
     drop_copies_of_rolls(&mut entries);
 
     if is_text {
@@ -114,6 +118,7 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
     if entries.is_empty() && is_complete {
         cli::info("no changes found");
     }
+
     Ok(Answer::from(is_complete))
 }
 
@@ -144,6 +149,7 @@ fn merge_runs(entries: Vec<HistoryEntry>, applies: Vec<HistoryEntry>) -> Vec<His
             runs.insert(key, note);
         }
     }
+
     for apply in applies {
         runs.entry((apply.time.clone(), apply.by.clone())).or_insert(apply);
     }
@@ -161,6 +167,7 @@ fn drop_copies_of_rolls(entries: &mut Vec<HistoryEntry>) {
         if entry.tool != "node-roll" {
             return true;
         }
+
         let Some(time) = time else { return true };
         match seen.get_mut(&entry.changes) {
             Some((first, hosts)) if time < *first + MAX_SPREAD_OF_COPIES && !hosts.contains(&entry.host) => {
@@ -181,6 +188,7 @@ fn read_local(cluster: &str, timeout: Duration) -> Result<HostResult> {
     let state_home = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
     let mut command = Command::new("bash");
     command.args(["-c", SCRIPT, "history"]).args(state_home.map(|home| home.join("bareplane").join(cluster)));
+
     let options = RunOptions { max_output_bytes: 256 << 20, ..RunOptions::with_timeout(timeout) };
     let output = process::run(&mut command, &options).context("reading the local journals")?;
     Ok(HostResult {
@@ -220,6 +228,7 @@ fn parse_entry(
         changes: Vec::new(),
         undo: None,
     };
+
     let undo = match serde_json::from_str(json).ok()? {
         Journal::LogLine { time, tool, changes, by, state } => {
             return Some(HistoryEntry {
@@ -329,10 +338,12 @@ mod tests {
         };
         let done = entry(path, &journal("done")).unwrap();
         assert_eq!(done.undo.as_deref(), Some("ssh ops@10.77.0.11 sudo node-prep undo 3"));
+
         assert_eq!(
             (done.time.as_str(), done.changes.join(" ").as_str()),
             ("1970-01-02T00:00:00.500Z", "/etc/fstab swap")
         );
+
         let interrupted = entry(path, &journal("prepared")).unwrap();
         assert_eq!((interrupted.state.as_str(), interrupted.undo), ("interrupted", None));
         assert_eq!(entry(path, "{\"state\":"), None);

@@ -99,9 +99,11 @@ pub(crate) fn check_arguments(argv: &[OsString]) -> Result<()> {
         if matches!(option, "--master" | "--masters") {
             return refuse(format!("no such option: {option}"), "use --control-plane".to_owned());
         }
+
         let is_host = |word: &&str| !word.starts_with('-') && !["platform", "pipeline", "ci"].contains(word);
         let following = words[index + 1..].iter().map(|word| &**word).take_while(is_host);
         let hosts: Vec<_> = value.into_iter().chain(following).map(|host| host.trim_matches(',')).collect();
+
         if matches!(option, "--lb" | "--control-plane" | "--worker") && hosts.len() > 1 {
             return refuse(
                 format!("{option} takes one list"),
@@ -109,6 +111,7 @@ pub(crate) fn check_arguments(argv: &[OsString]) -> Result<()> {
             );
         }
     }
+
     Ok(())
 }
 
@@ -121,6 +124,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
     };
     let path = args.out.clone().unwrap_or_else(|| default_path.into());
     let context = format!("writing {}", path.display());
+
     let is_label = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if !args.name.chars().all(is_label) || !args.name.starts_with(|c: char| c.is_ascii_lowercase()) {
         return Err(Error::invalid("reading --name", "expected lower-case letters, digits and dashes"));
@@ -131,6 +135,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
     if args.document != Document::Pipeline && args.pipeline.url.is_some() {
         return Err(Error::invalid("reading arguments", "--url is for `init pipeline`"));
     }
+
     if args.full
         && (args.document != Document::Platform || !args.control_plane.is_empty() && args.worker.is_empty())
     {
@@ -139,12 +144,14 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             "--full is for a platform with at least one --worker",
         ));
     }
+
     if args.document == Document::Ci {
         return init_ci::run(&args.name, &path, out);
     }
     if path.as_os_str() != "-" && path.exists() {
         return Err(Error::invalid(context, "it exists").hint("name another file with --out"));
     }
+
     let text = match args.document {
         Document::Platform if args.control_plane.is_empty() => with_sections(
             &render_platform(&args.name, &example_hosts(), "10.77.0.100".parse().ok(), &[])?,
@@ -161,6 +168,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         Document::Ci => unreachable!("init_ci writes it"),
         Document::ScanPolicy => SCAN_POLICY.to_owned(),
     };
+
     if path.as_os_str() == "-" {
         out.write(text.as_bytes())?;
     } else {
@@ -170,6 +178,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             create_file(&policy, SCAN_POLICY)?;
             cli::info(format!("wrote {}, for image-pipeline", policy.display()));
         }
+
         let path = values::quoting::shell_word(&path.display().to_string());
         let review =
             if args.control_plane.is_empty() && args.pipeline.url.is_none() { "edit" } else { "read" };
@@ -178,6 +187,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             cli::info(format!("to apply that plan: cluster-up apply {path}"));
         }
     }
+
     Ok(Answer::Yes)
 }
 
@@ -209,6 +219,7 @@ fn warn_of_missing_settings(hosts: &[Host], document: &str) {
             format!("set the variable {SUDO_VARIABLE}, or name a file as ssh.sudo_password"),
         );
     }
+
     if let Some(names) = names(RootAccess::None) {
         cli::warn_with_hint(
             format!("the user is not root, and there is no sudo on {names}"),
@@ -231,6 +242,7 @@ fn example_hosts() -> Vec<Host> {
             2 => vec!["control-plane", "etcd"],
             _ => vec!["worker"],
         };
+
         let address = IpAddr::from([10, 77, 0, number]);
         let user = "root".to_owned();
         let interface = "eth0".to_owned();
@@ -265,6 +277,7 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
             }
         }
     }
+
     let mut hosts = Vec::new();
     let mut errors = Vec::new();
     for batch in destinations.chunks(MAX_PARALLEL_LOGINS) {
@@ -276,6 +289,7 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
                 .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
                 .collect()
         });
+
         for ((destination, roles), result) in batch.iter().zip(results) {
             match result {
                 Ok(facts) => {
@@ -290,6 +304,7 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
             }
         }
     }
+
     let last_error = errors.pop();
     for error in errors.iter() {
         cli::warn(error.to_string());
@@ -314,6 +329,7 @@ fn choose_network(hosts: &mut [Host], args: &InitArgs) -> Result<()> {
         }
         return Ok(());
     }
+
     let is_outside =
         |host: &&Host| !args.node_cidr.iter().any(|network| network.contains(host.facts.links[0].address));
     match hosts.iter().filter(is_outside).map(|host| &host.name).collect::<Vec<_>>() {
@@ -357,6 +373,7 @@ fn render_platform(
     let mut networks: Vec<_> = hosts.iter().map(|host| host.facts.links[0].network).collect();
     networks.sort_by_key(ToString::to_string);
     networks.dedup();
+
     let is_free = |network: &&str| {
         let mut links = hosts.iter().flat_map(|host| &host.facts.links);
         network.parse().is_ok_and(|network: Cidr| !links.any(|link| link.network.overlaps(&network)))
@@ -368,6 +385,7 @@ fn render_platform(
     } else {
         format!("pod_cidr: {pods}\n  service_cidr: {services}")
     };
+
     let balancing = vip.map(|vip| {
         let is_shared = hosts.iter().any(|host| host.roles.contains(&"lb") && host.roles.contains(&"control-plane"));
         format!(
@@ -377,6 +395,7 @@ fn render_platform(
             if is_shared { "  # The API servers have port 6443 on the same hosts.\n  port: 8443\n" } else { "" }
         )
     });
+
     let site_balancer =
         "  # Your own balancer for the API. Several control planes need it.\n#  api_endpoint: k8s.lan:6443\n";
     let has_selinux = hosts.iter().any(|host| host.roles.contains(&"lb") && host.facts.is_enforcing_selinux);
@@ -392,10 +411,12 @@ fn render_platform(
         .replace("@selinux@\n", if has_selinux { selinux } else { "" })
         .replace("@firewall@\n", &render_firewall(hosts))
         .replace("@hosts@\n", &hosts.iter().map(|host| render_host(host, first)).collect::<String>());
+
     let problems = platform::parse(&text).err().unwrap_or_default();
     if problems.is_empty() {
         return Ok(text);
     }
+
     let reasons = problems.iter().map(|problem| format!("{}: {}", problem.path, problem.message));
     Err(Error::invalid_all("describing the hosts", reasons))
 }
@@ -432,9 +453,11 @@ fn render_host(Host { name, destination, roles, facts }: &Host, defaults: &Facts
     if facts.root_access == RootAccess::Login && defaults.root_access != RootAccess::Login {
         login.push("sudo: false".to_owned());
     }
+
     if destination != name {
         login.push(format!("host: {}", yaml_string(destination)));
     }
+
     let ssh = if login.is_empty() { String::new() } else { format!(", ssh: {{{}}}", login.join(", ")) };
     let [name, address, interface] =
         [name, &link.address.to_string(), &link.interface].map(|text| yaml_string(text));
@@ -460,6 +483,7 @@ mod tests {
                 .unwrap_or(line)
                 .to_owned()
         };
+
         let platform = platform::parse(&text.lines().map(uncomment).collect::<Vec<_>>().join("\n")).unwrap();
         assert!(
             platform.monitoring.is_some() && platform.logging.is_some() && platform.image_updates.is_some()
@@ -496,6 +520,7 @@ mod tests {
             "defaults": written["defaults"],
             "hosts": written["hosts"],
         });
+
         let by_hand = platform::parse(&required.to_string()).unwrap();
 
         let keys: Vec<_> =
@@ -522,6 +547,7 @@ mod tests {
         hosts[0].facts.user = "ops".to_owned();
         hosts[1].destination = discover::host_and_port("ssh://root@CP2.lan:22").0.to_owned();
         hosts[2].destination = discover::host_and_port("root@fd00::3").0.to_owned();
+
         let text = render_platform("shop", &hosts, None, &["by_name: true".to_owned()]).unwrap();
         let logins: Vec<_> = platform::parse(&text).unwrap().host_entries().map(|host| host.ssh).collect();
         let lines = logins.iter().map(|ssh| {
@@ -533,6 +559,7 @@ mod tests {
                 ssh.sudo_password.is_some()
             )
         });
+
         assert_eq!(
             lines.collect::<Vec<_>>(),
             [

@@ -48,6 +48,7 @@ pub(crate) fn render(name: &str, args: &PipelineArgs) -> Result<String> {
                 &format!("{{url: {}{password}}}", yaml_string(args.url.as_deref().unwrap_or(EXAMPLE_URL))),
             )
     };
+
     let Some(url) = &args.url else { return Ok(fill(TEMPLATE)) };
     let tables = list(select_tables(url, args)?);
     let document = |mode, every, tables: &str| {
@@ -55,10 +56,12 @@ pub(crate) fn render(name: &str, args: &PipelineArgs) -> Result<String> {
     };
     let scheme = url.trim_start_matches("jdbc:").split(':').next();
     let has_log = !matches!(scheme, Some("sqlite" | "clickhouse" | "redshift"));
+
     // The tables have been tried, so the check leaves them out.
     if has_log && allows_capture(&document("cdc", "5m", r#"["!*"]"#))? {
         return Ok(document("cdc", "5m", &tables));
     }
+
     cli::warn("the document has `mode: snapshot`, which copies all rows every hour");
     Ok(document("snapshot", "1h", &tables))
 }
@@ -83,6 +86,7 @@ fn select_tables(url: &str, args: &PipelineArgs) -> Result<Vec<String>> {
         };
         return Ok(args.table.iter().map(listed).collect());
     }
+
     let mut entries = vec!["*".to_owned()];
     for name in &names {
         match try_reading(name) {
@@ -93,6 +97,7 @@ fn select_tables(url: &str, args: &PipelineArgs) -> Result<Vec<String>> {
             result => result?,
         }
     }
+
     if entries.len() > names.len() {
         Err(Error::invalid("reading the database", "the user can read no table"))
     } else {
@@ -114,6 +119,7 @@ fn allows_capture(document: &str) -> Result<bool> {
         &options,
     )
     .context(context)?;
+
     let messages = String::from_utf8_lossy(&output.stderr);
     match output.exit {
         ProcessExit::Code(0) => return Ok(true),
@@ -121,6 +127,7 @@ fn allows_capture(document: &str) -> Result<bool> {
         ProcessExit::Code(2) => return Err(Error::invalid(context, messages.trim())),
         _ => return Err(Error::unavailable(context, messages.trim())),
     }
+
     let Finding { current, fix, .. } = serde_json::from_slice(&output.stdout).invalid(context)?;
     let fix = fix.map_or_default(|fix| fix + "; then ");
     cli::warn_with_hint(
@@ -136,6 +143,7 @@ fn describe<T: DeserializeOwned>(url: &str, args: &PipelineArgs, options: &[&str
     command
         .args(["--timeout=1m", "--url", url])
         .args(args.password.iter().map(|secret| format!("--password={secret}")));
+
     let output = command.args(options).stderr(Stdio::inherit()).output().context(context)?;
     match output.status.code() {
         Some(0) => serde_json::from_slice(&output.stdout).invalid(context),

@@ -116,6 +116,7 @@ impl RemoteArgs {
             "--host-timeout",
             &limit,
         ]);
+
         command.args(["--connect-timeout", &limit, "--limit-output", &MAX_HOST_OUTPUT_BYTES.to_string()]);
         command.args(self.connection_options()).arg(file.path()).args(args);
         let hosts = platform.host_entries().map(|host| serde_json::to_string(&host).map(|line| line + "\n"));
@@ -126,6 +127,7 @@ impl RemoteArgs {
             max_output_bytes: MAX_OUTPUT_BYTES,
             ..RunOptions::with_timeout(timeout + Duration::from_secs(5))
         };
+
         let output = process::run(&mut command, &options).context("running ssh-fan")?;
         let results: Vec<HostResult> = output
             .stdout
@@ -139,6 +141,7 @@ impl RemoteArgs {
                 messages.lines().next().unwrap_or("it left out hosts"),
             ));
         }
+
         Ok(results)
     }
 
@@ -165,6 +168,7 @@ impl RemoteArgs {
                 host.ssh.host.clone().unwrap_or_else(|| ssh::client::address(host))
             ));
         }
+
         if self.uses_sudo || host.ssh.sudo {
             words.push("sudo".to_owned());
         }

@@ -83,6 +83,7 @@ fn name_keys(
             ));
         }
     }
+
     parts
 }
 
@@ -110,10 +111,12 @@ pub(crate) fn compare(
         })
         .map(|()| (total, by_key))
     };
+
     let (total, _) = scan(source, false)?;
     if scan(copy, false)?.0 == total {
         return Ok(Outcome { is_equal: true, source: total.to_string(), copy: total.to_string() });
     }
+
     let (_, before) = scan(source, true)?;
     pause()?;
     let (copy_total, copied) = scan(copy, true)?;
@@ -123,12 +126,14 @@ pub(crate) fn compare(
     let suspects: BTreeSet<_> = before.keys().chain(copied.keys()).filter(is_suspect).collect();
     let mut wrong: Vec<_> =
         suspects.iter().copied().filter(|key| before.get(*key) == after.get(*key)).collect();
+
     if !wrong.is_empty() {
         // The copy may have shown a row that came and went between the two reads of the source.
         pause()?;
         let (_, later) = scan(copy, true)?;
         wrong.retain(|key| later.get(*key) == copied.get(*key));
     }
+
     let mut parts = vec![copy_total.to_string()];
     parts.extend(name_keys(&wrong, &before, &copied));
     parts.extend(describe_changing(suspects.len() - wrong.len()));
@@ -150,6 +155,7 @@ mod tests {
             }
             Ok(())
         };
+
         let columns = SourceColumns::parse(r#"{"columns":{"id":"int","n":"int"},"key":["id"]}"#).unwrap();
         let pause = || {
             time.set(1);

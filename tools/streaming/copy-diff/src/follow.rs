@@ -103,6 +103,7 @@ impl Verifier<'_> {
             }
             self.keep_alive();
         }
+
         Err(Error::unavailable("comparing the copies", self.stop.reason()))
     }
 
@@ -133,6 +134,7 @@ impl Verifier<'_> {
         for ((sink, table), _) in removed {
             self.writer.put(&Entry::Comparison(sink, table, None))?;
         }
+
         Ok(())
     }
 
@@ -151,6 +153,7 @@ impl Verifier<'_> {
             if comparison.problem.is_some() && now_ms() < visited_at_ms + RETRY_DELAY_MS {
                 return false;
             }
+
             match &comparison.pass {
                 None => {
                     now_ms() >= comparison.ended_at_ms.saturating_add(self.settings.every.ms)
@@ -162,6 +165,7 @@ impl Verifier<'_> {
                 Some(_) => true,
             }
         };
+
         let sinks = self.stream.pipeline.sinks_of(self.stream.capture);
         let copies = sinks.flat_map(|sink| {
             self.reader
@@ -170,6 +174,7 @@ impl Verifier<'_> {
                 .iter()
                 .map(|(name, table)| ((sink.name().to_owned(), name.clone()), table))
         });
+
         let due =
             copies.filter(|(name, table)| self.copy_offset(&name.0, table).is_some() && is_due(name, table));
         let last_turn = |name: &CopyName| {
@@ -191,6 +196,7 @@ impl Verifier<'_> {
             .take()
             .filter(|pass| pass.snapshot == table.snapshot)
             .unwrap_or_else(|| Pass { snapshot: table.snapshot, started_at_ms: now_ms(), ..Pass::default() });
+
         let mut has_ended = false;
         if let Some((suspects, verdict)) = pass.suspects.take().zip(table.verdicts.get(sink)) {
             let is_open = verdict.is_void || suspects.has_more;
@@ -214,6 +220,7 @@ impl Verifier<'_> {
                 }
             }
         }
+
         if has_ended {
             comparison.ended_at_ms = now_ms();
             comparison.proven_at_ms =
@@ -221,6 +228,7 @@ impl Verifier<'_> {
         } else {
             comparison.pass = Some(pass);
         }
+
         self.writer.put(&Entry::Comparison(
             sink.clone(),
             table_name.clone(),
@@ -255,6 +263,7 @@ impl Verifier<'_> {
             &state.source.hidden,
             &state.tables,
         );
+
         let mut rules = selection.rules(name).clone();
         self.args.pipeline.locate_secrets(&mut rules);
         let source = SourceTable::as_published(&self.database, name, rules, table)?;
@@ -276,6 +285,7 @@ impl Verifier<'_> {
                 self.keep_alive();
             }
         };
+
         // The copy is read first, so that all it lacks is in the topic after its offset.
         copy.read(&table.topic, range.as_ref(), &mut |row| add(Side::Copy, row))?;
         source.read(range.as_ref(), &mut |row| add(Side::Table, row))?;
@@ -284,12 +294,14 @@ impl Verifier<'_> {
         if spill.differences(|_, _| false).context(context)? {
             return Ok(suspects);
         }
+
         self.stop.sleep(TRANSIT_TIME);
         let end = self
             .stream
             .changed_keys(&table.topic, offset, &digester, |key| spill.add(Side::Changed, key, 0))?;
         suspects.offset =
             end.ok_or_else(|| Error::unavailable("comparing its rows", "all were replaced meanwhile"))?;
+
         let mut bytes = 0;
         let add_suspect = |key: &str, hash| {
             suspects.keys.insert(key.to_owned(), hash);

@@ -123,6 +123,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             args.step.as_deref().is_none_or(|step| step == capture || step == sink.name())
         })
     };
+
     let mut results = results::select(&pipeline, args.step.as_deref());
     if results.is_empty() && !pipeline.sinks.iter().any(|sink| is_selected(&sink)) {
         return Err(Error::invalid(
@@ -131,6 +132,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         )
         .hint("bareplane init pipeline --url DATABASE writes a document with one"));
     }
+
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.context("catching signals")?);
     let access =
@@ -143,6 +145,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return follow::run(&Stream::new(&pipeline, capture, connection)?, args, &access, &stop)
             .map(|()| Answer::Yes);
     }
+
     let mut is_equal = true;
     let mut compared = Vec::new();
     for sink in pipeline.sinks.iter().filter(is_selected) {
@@ -154,6 +157,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Pair { state: stream.read_state()?, copy: open_store(sink, &access)?, stream, database, sink };
         let State { source, tables, .. } = &pair.state;
         let selection = Selection::new(capture, &pair.database.relations()?, &source.hidden, tables);
+
         for (table, decision) in &selection.tables {
             if matches!(decision, Decision::LeaveOut(_))
                 || !args.table.is_empty() && !args.table.contains(table)
@@ -180,6 +184,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         is_equal &= out.emit_findings(comparer.findings(&results)?)? == Answer::Yes;
         compared.extend(results.iter().map(|(_, topic)| (*topic).clone()));
     }
+
     match args.table.iter().find(|name| !compared.contains(name)) {
         Some(name) => Err(Error::invalid("reading --table", format!("no capture has a table {name}"))),
         None if compared.is_empty() => {
@@ -216,6 +221,7 @@ impl Pair<'_> {
             let finding = EQUAL.finding(&target, Status::Fail).with_current(&problem.message);
             return Ok(Finding { fix: problem.fix.clone(), ..finding });
         }
+
         let Some(state) = self.state.tables.get(table).filter(|state| state.snapshot > 0) else {
             let fix = Some("kafka-lag names the reason".to_owned());
             return Ok(Finding {
@@ -223,6 +229,7 @@ impl Pair<'_> {
                 ..EQUAL.finding(&target, Status::Fail).with_current("it has not been published")
             });
         };
+
         let wait =
             args.wait.map_or(Duration::from(self.sink.commit_interval()) + TRANSIT_TIME, Duration::from);
         let pause = || {
@@ -232,6 +239,7 @@ impl Pair<'_> {
                 Ok(())
             }
         };
+
         let mut rules = selection.rules(table).clone();
         args.pipeline.locate_secrets(&mut rules);
         let outcome = SourceTable::open(&self.database, table, rules, state).and_then(|source| {
@@ -242,6 +250,7 @@ impl Pair<'_> {
                 pause,
             )
         });
+
         let finding = match outcome {
             Ok(outcome) => EQUAL
                 .pass_if(&target, outcome.is_equal)
@@ -250,6 +259,7 @@ impl Pair<'_> {
             Err(error) if error.status() == 2 => EQUAL.unknown(&target, &error.to_string()),
             Err(error) => return Err(error),
         };
+
         let fix = if finding.is_failing() {
             Some(capture_stream::resnapshot_command(self.stream.capture, table, &args.pipeline.to_string()))
         } else {

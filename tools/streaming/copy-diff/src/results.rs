@@ -110,6 +110,7 @@ impl Comparer<'_> {
         let applied = self.applied_offsets(sink, topic)?;
         let mut stored_rows = Vec::new();
         self.read_store(sink, topic, &mut |row| stored_rows.push(row.to_vec()))?;
+
         let Some(expected) = ExpectedResults::read(self.connection, topic, &applied, self.access.stop)?
         else {
             return Ok(STORE
@@ -122,6 +123,7 @@ impl Comparer<'_> {
         for row in expected.rows() {
             wanted.add(digester.key_and_hash(row.as_bytes()));
         }
+
         let mut stored = Rows::default();
         for row in stored_rows {
             stored.add(digester.key_and_hash(&row));
@@ -155,6 +157,7 @@ impl Comparer<'_> {
                 .finding(step.name, Status::Fail)
                 .with_current(format!("{wrong_results} results were wrong at {time}")));
         }
+
         if output_end < Some(ends.values().sum()) {
             // A job that keeps running may be writing them now.
             let is_running = report.last_commit.is_some_and(|commit| commit.is_continuous);

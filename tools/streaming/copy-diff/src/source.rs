@@ -80,11 +80,13 @@ impl Database {
                 }
                 checked_at = Instant::now();
             }
+
             let mut batch = Batch::default();
             has_more = reader.next_batch(&mut batch).context(self.context())?;
             let lines = cleaner.clean(&batch.take_marked_lines())?.lines;
             lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()).for_each(&mut *on_row);
         }
+
         Ok(())
     }
 }

@@ -87,6 +87,7 @@ impl Spill {
                 entries.resize(start + size, 0);
                 file.read_exact_at(&mut entries[start..], *offset)?;
             }
+
             let mut sums = HashMap::<&[u8], [Option<u64>; 3]>::new();
             let mut rest = &entries[..];
             while let Some(([side, hash @ ..], after)) = rest.split_first_chunk::<9>() {
@@ -95,12 +96,14 @@ impl Spill {
                 *sum = Some(sum.unwrap_or_default().wrapping_add(u64::from_le_bytes(*hash)));
                 rest = &after[end + 1..];
             }
+
             for (key, [table, copy, changed]) in sums {
                 if table != copy && changed.is_none() && !on_key(&String::from_utf8_lossy(key), copy) {
                     return Ok(false);
                 }
             }
         }
+
         Ok(true)
     }
 }
@@ -119,6 +122,7 @@ mod tests {
             for id in (2..501).chain([7]) {
                 spill.add(Side::Copy, &id.to_string(), if id == 9 { 11 } else { 10 });
             }
+
             spill.add(Side::Changed, "1", 0);
             let mut found = Vec::new();
             assert!(

@@ -22,6 +22,7 @@ pub(crate) fn render(
         ]),
         None => variables.push(("STATE", json!(paths.state_dir))),
     }
+
     variables.extend([
         ("SCHEDULE", schedule(pipeline, start)),
         ("STEPS", steps.iter().map(|step| task(step, site)).collect()),
@@ -45,11 +46,13 @@ pub(crate) fn render(
         };
         code += &["", runner, include_str!("../templates/jobs.py")].join("\n\n");
     }
+
     if let Some(account) = site.filter(|site| !site.driver_rights().is_empty()).map(Site::driver_account) {
         cli::info(format!(
             "to start executors, the service account {account} needs all rights on pods, configmaps, persistentvolumeclaims and services"
         ));
     }
+
     let variables: String = variables
         .iter()
         .map(|(name, value)| format!("{name} = {}\n", values::quoting::python_literal(value, 0)))
@@ -69,6 +72,7 @@ fn task(step: &Step, site: Option<&Site>) -> Value {
     if step.outlasts_failures {
         task["when"] = "all_done".into();
     }
+
     if let Some(site) = site {
         let mut pod = site.pod(step, &step.command(), "Never");
         (pod["apiVersion"], pod["kind"]) = ("v1".into(), "Pod".into());
@@ -98,5 +102,6 @@ fn schedule(pipeline: &Pipeline, start: &str) -> Value {
     if let Some(every) = schedule.every {
         variable["every_s"] = seconds(every);
     }
+
     variable
 }

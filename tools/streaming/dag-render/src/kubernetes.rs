@@ -16,6 +16,7 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
             objects.push(claim);
         }
     }
+
     for step in steps {
         match step.cadence {
             Cadence::Daily => objects.push(cron_job(site, step)),
@@ -26,6 +27,7 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
             _ => objects.push(deployment(site, step, &service_pod(site, step))),
         }
     }
+
     // The platform's alarms see failed jobs, but not the exporter's metrics.
     if let Some(check) = steps.iter().find(|step| step.id == "check.lag") {
         let mut job = cron_job(
@@ -39,6 +41,7 @@ pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
         (limits["backoffLimit"], limits["activeDeadlineSeconds"]) = (1.into(), 1800.into());
         objects.push(job);
     }
+
     let documents: String = objects
         .iter()
         .map(|object| format!("---\n{}", yaml::write(object, values::quoting::yaml_scalar)))
@@ -61,6 +64,7 @@ fn service_pod(site: &Site, step: &Step) -> Value {
             "failureThreshold": 1 + minutes(site.pipeline.schedule.clone().unwrap_or_default().timeout),
         });
     }
+
     pod
 }
 
@@ -80,6 +84,7 @@ fn exporter(site: &Site, step: &Step) -> [Value; 2] {
     let mut pod = site.pod(step, &command, "Always");
     pod["metadata"]["annotations"] =
         json!({"prometheus.io/scrape": "true", "prometheus.io/port": METRICS_PORT.to_string()});
+
     let container = &mut pod["spec"]["containers"][0];
     // Each check has new threads, which would otherwise leave freed memory in ever more arenas.
     container["env"] = json!([{"name": "MALLOC_ARENA_MAX", "value": "1"}]);
@@ -87,6 +92,7 @@ fn exporter(site: &Site, step: &Step) -> [Value; 2] {
     for probe in ["readinessProbe", "livenessProbe"] {
         container[probe] = json!({"httpGet": {"path": "/metrics", "port": "metrics"}, "timeoutSeconds": 10});
     }
+
     let service =
         json!({"selector": site.labels(&step.id), "ports": [{"name": "metrics", "port": METRICS_PORT}]});
     [deployment(site, step, &pod), site.object("v1", "Service", &step.id, ("spec", service))]

@@ -210,6 +210,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if !errors.is_empty() {
         return Err(Error::invalid_all(format!("reading {}", args.pipeline), errors));
     }
+
     for sink in &pipeline.sinks {
         if matches!(sink, Sink::Lake(lake) if lake.retain.is_none()) {
             cli::warn_with_hint(
@@ -218,6 +219,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             );
         }
     }
+
     let nifi = pipeline.nifi.clone();
     let files = render(args, pipeline)?;
     if args.image.is_none() {
@@ -225,6 +227,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             pipeline_options::warn_of_relative_paths(&args.pipeline, nifi.clone(), content);
         }
     }
+
     // Only systemd's units are several files.
     let place = |path: &Path, name: &str| {
         if args.target == Target::Systemd { path.join(name) } else { path.to_owned() }
@@ -257,6 +260,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             out.write(content.as_bytes())?;
         }
     }
+
     Ok(Answer::from(is_current))
 }
 
@@ -266,6 +270,7 @@ fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, Strin
     if args.target == Target::Systemd && args.image.is_some() {
         return Err(Error::invalid("reading arguments", "systemd's units use no --image"));
     }
+
     let site = args.image.as_ref().map(|image| Site::new(&mut pipeline, image, args)).transpose()?;
     let default_document = format!("/etc/bareplane/{name}.yaml");
     let default_state_dir = format!("/var/lib/bareplane/{name}");
@@ -280,9 +285,11 @@ fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, Strin
         is_continuous: args.target != Target::Airflow,
         has_pods: site.is_some(),
     };
+
     let mut steps = planner.build();
     let jobs =
         if args.target == Target::Airflow { planner.take_continuous_jobs(&mut steps) } else { Vec::new() };
+
     Ok(match (args.target, &site) {
         (Target::Airflow, _) => vec![(
             format!("{name}.py"),

@@ -50,19 +50,23 @@ impl Site {
                 "nifi.url: missing: pods have no platform document",
             ));
         }
+
         if pipeline.dbt.as_ref().is_some_and(|dbt| !dbt.project.starts_with('/')) {
             return Err(Error::invalid(
                 format!("reading {}", args.pipeline),
                 "dbt.project: a pod needs its absolute path in the image",
             ));
         }
+
         let directory = if let Input::File(path) = &args.pipeline { path.parent() } else { None };
         let references = References::relocate(pipeline, directory.unwrap_or(Path::new("")));
         let mut config = json!(references.read_schemas()?);
+
         // Scaling one step must not restart the others.
         let mut document = pipeline.clone();
         document.workloads.clear();
         config["pipeline.yaml"] = serde_json::to_string(&document).invalid("writing the document")?.into();
+
         let name = &pipeline.name;
         for variable in &references.variables {
             cli::info(format!("the Secret {name} needs the key {variable}"));
@@ -75,6 +79,7 @@ impl Site {
                 "{path} becomes {DATA_DIR}/{file}, on a new volume that ties its steps to one node"
             ));
         }
+
         let namespace = args.namespace.clone();
         let spark_image = args.spark_image.clone().unwrap_or_else(|| pipeline.spark.image());
         let mut site = Self {
@@ -102,6 +107,7 @@ impl Site {
         {
             return name;
         }
+
         valid.truncate(MAX_NAME_BYTES - 9);
         format!("{valid}-{}", &files::sha256_hex(format!("{pipeline}.{id}").as_bytes())[..8])
     }
@@ -146,6 +152,7 @@ impl Site {
                 json!({"argocd.argoproj.io/sync-options": "Prune=false,Delete=false"});
             claim
         };
+
         let data_steps = &self.references.data_steps;
         let data_size =
             data_steps.iter().filter_map(|step| self.workload(step).storage).max_by_key(|size| size.bytes);
@@ -175,6 +182,7 @@ impl Site {
         if self.uses_data(step) {
             volumes.push(("data", DATA_DIR, claim(DATA_ID)));
         }
+
         volumes
     }
 
@@ -191,6 +199,7 @@ impl Site {
                 }
             })
             .collect();
+
         let mounts: Vec<_> = self
             .volumes(step)
             .iter()
@@ -227,11 +236,13 @@ impl Site {
             main["image"] = json!(self.spark_image);
             main["env"] = self.spark_variables(&step.owner).into();
         }
+
         if step.id == DBT_ID
             && let Some(image) = self.pipeline.dbt.as_ref().and_then(|dbt| dbt.image.as_ref())
         {
             main["image"] = json!(image);
         }
+
         let volumes = self.volumes(step).into_iter().map(|(name, _, mut source)| {
             source["name"] = name.into();
             source
@@ -250,6 +261,7 @@ impl Site {
                 "volumes": volumes.collect::<Value>(),
             },
         });
+
         self.pipeline.pods.apply_to(&mut pod["spec"]);
         if is_spark && self.workload(&step.owner).executors.is_some() {
             pod["spec"]["automountServiceAccountToken"] = true.into();
@@ -258,6 +270,7 @@ impl Site {
             pod["spec"]["containers"][0]["resources"] =
                 json!({"requests": {"cpu": "500m", "memory": memory[0]}, "limits": {"memory": memory[1]}});
         }
+
         if !preparations.is_empty() {
             let containers = (1..)
                 .zip(&preparations)
@@ -270,6 +283,7 @@ impl Site {
             pod["spec"]["affinity"] =
                 json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
         }
+
         pod
     }
 }

@@ -53,6 +53,7 @@ impl References {
                 references.data_steps.remove(sink.name());
             }
         }
+
         if let Some(kafka) = &mut pipeline.kafka {
             references.secret(&mut kafka.security);
             if let Some(login) = &mut kafka.login {
@@ -66,11 +67,13 @@ impl References {
             {
                 references.secret_file(path);
             }
+
             if let Some(registry) = &mut kafka.registry {
                 references.url(&mut registry.url);
                 references.secret(&mut registry.password);
             }
         }
+
         for query in &pipeline.queries {
             if query
                 .lookups
@@ -81,12 +84,14 @@ impl References {
                 references.data_steps.insert(query.name.clone());
             }
         }
+
         if let Some(page) = &mut pipeline.page
             && let Some(path) = page.url.strip_prefix("file:")
         {
             page.url = format!("file:{}", place(&mut references.data_files, DATA_DIR, path));
             references.data_steps.insert(PAGE_ID.to_owned());
         }
+
         let nifi = &mut pipeline.nifi;
         references.secret(&mut nifi.password);
         for path in [&mut nifi.token_file, &mut nifi.cert_file, &mut nifi.ca_file].into_iter().flatten() {
@@ -114,6 +119,7 @@ impl References {
             if nifi_databases.contains(name) && database.url.parse::<SecretRef>().is_err() {
                 continue;
             }
+
             if let Some(path) = database.url.trim_start_matches("jdbc:").strip_prefix("sqlite:") {
                 database.url = format!("sqlite:{}", place(&mut self.data_files, DATA_DIR, path));
                 self.data_steps.extend(
@@ -123,6 +129,7 @@ impl References {
                         .filter(|source| source.from == *name)
                         .map(|source| source.name.clone()),
                 );
+
                 self.data_steps.extend(
                     pipeline
                         .captures
@@ -131,8 +138,10 @@ impl References {
                         .map(|capture| capture.name.clone()),
                 );
             }
+
             self.url(&mut database.url);
         }
+
         let native = pipeline
             .captures
             .iter_mut()
@@ -153,6 +162,7 @@ impl References {
                 }
             }
         }
+
         for (_, topic) in pipeline.topics.iter_mut().filter(|(name, _)| !nifi_topics.contains(name)) {
             // record-clean looks in the working directory, and the encoders beside the document.
             let base = if topic.format == ValueFormat::Json { Path::new("") } else { directory };
@@ -191,6 +201,7 @@ impl References {
                 }
             }
         }
+
         for sink in sinks {
             if matches!(sink, Sink::Warehouse(warehouse) if self.data_steps.contains(&warehouse.from)) {
                 self.data_steps.insert(sink.name().to_owned());

@@ -25,6 +25,7 @@ pub(crate) fn command(step: &Step, metrics_file: &str) -> Argv {
             argv("bash -c", [REPEAT, metrics_file, &pause.ms.div_ceil(1000).to_string()])
         }
     };
+
     if WITH_METRICS.contains(&&*command[0]) {
         command.extend(argv("--metrics", [metrics_file]));
     }

@@ -105,6 +105,7 @@ impl Planner<'_> {
         if !self.is_continuous {
             steps.push(new_step("check.topics", "", self.command("kafka-topics check"), vec![]));
         }
+
         steps.extend(self.nifi_steps());
         steps.extend(self.pipeline.captures.iter().map(|capture| self.capture_step(capture)));
         steps.extend(self.pipeline.captured_sources().map(|(source, _)| self.source_step(source)));
@@ -113,6 +114,7 @@ impl Planner<'_> {
         steps.extend(self.pipeline.sinks.iter().flat_map(|sink| self.sink_steps(sink)));
         steps.extend(self.pipeline.captures.iter().filter_map(|capture| self.verifier_step(capture)));
         steps.extend(self.dbt_step());
+
         steps.push(self.lag_step(&steps));
         steps.extend(self.page_step(&steps));
         let verifiers = self.result_verifier_steps(&steps);
@@ -121,6 +123,7 @@ impl Planner<'_> {
                 self.add_maintenance(lake, &mut steps);
             }
         }
+
         // No task may wait for these, since most runs skip them.
         steps.extend(verifiers);
         steps
@@ -140,6 +143,7 @@ impl Planner<'_> {
             let command = Planner { is_continuous: true, ..*self }.spark_command(&job.id);
             jobs.push(Step { commands: vec![command], upstream: Vec::new(), ..job });
         }
+
         jobs
     }
 
@@ -189,6 +193,7 @@ impl Planner<'_> {
         if sources.is_empty() {
             return Vec::new();
         }
+
         // The command must have time to stop the flow before Airflow stops the task.
         let timeout = Some(
             Span::from_millis(schedule.clone().unwrap_or_default().timeout.ms.div_ceil(10) * 9).to_string(),
@@ -202,6 +207,7 @@ impl Planner<'_> {
             ("--ca-file", &nifi.ca_file),
             ("--timeout", &timeout),
         ];
+
         let server: Argv = options
             .iter()
             .filter_map(|(option, value)| Some(argv(option, [value.as_ref()?])))
@@ -210,6 +216,7 @@ impl Planner<'_> {
         let apply = [self.command("nifi-flow apply"), argv("--keep", [self.paths.state_dir]), server.clone()]
             .concat();
         let control = |verb: &str| [argv("nifi-flow", [verb, name]), server.clone()].concat();
+
         if self.is_continuous {
             let preparations = sources
                 .iter()
@@ -222,6 +229,7 @@ impl Planner<'_> {
                 ..new_step("check.nifi", "", control("status"), vec![])
             }];
         }
+
         let run = |source: &&String| {
             new_step(
                 source,
@@ -268,6 +276,7 @@ impl Planner<'_> {
             );
             verifiers.push(Step { cadence: Cadence::Daily, ..step });
         }
+
         verifiers
     }
 
@@ -309,11 +318,13 @@ impl Planner<'_> {
         if self.has_pods {
             return submit(crate::pod::SPARK_DIR);
         }
+
         let checkpoint = self
             .pipeline
             .spark
             .checkpoint_of(name)
             .unwrap_or_else(|| format!("file:{}/{name}", self.paths.state_dir));
+
         let job_dir = self.state_file(name, "job");
         let options = argv("--checkpoint", [&checkpoint, "--out", &job_dir]);
         let render = [self.step_command("spark-render", name), options].concat();
@@ -341,6 +352,7 @@ impl Planner<'_> {
             .sinks
             .iter()
             .filter(|sink| !self.is_continuous && lakes.contains(&(&sink.name().to_owned(), true)));
+
         let early = |sink: &Sink| {
             let topics: Vec<_> =
                 sink.topics().iter().filter(|topic| !self.is_result(topic)).cloned().collect();
@@ -371,10 +383,12 @@ impl Planner<'_> {
         } else {
             [self.step_command("record-clean --kafka", name), self.in_dag(argv("--until end", []))].concat()
         };
+
         let mut upstream = self.writers(&from.iter().copied().cloned().collect::<Vec<_>>());
         for (lake, has_results) in self.lookup_lakes(name) {
             upstream.push(if has_results { format!("lookups.{lake}") } else { lake.clone() });
         }
+
         let step = new_step(name, name, command, upstream);
         Step {
             preparations: windows.map_or_default(|_| self.engine_check(name)),
@@ -393,12 +407,14 @@ impl Planner<'_> {
             let command = [self.step_command(words, name), self.in_dag(argv("--until end", []))];
             return vec![new_step(name, name, command.concat(), vec![capture.to_owned()])];
         }
+
         let key_value_step = |topic: &String| {
             let id = if sink.topics().len() == 1 {
                 name.to_owned()
             } else {
                 shorten_id(format!("{name}.{topic}"))
             };
+
             let progress = if self.is_continuous {
                 argv("--group", [&group])
             } else {
@@ -413,6 +429,7 @@ impl Planner<'_> {
                 ..new_step(&id, name, command, self.writers(std::slice::from_ref(topic)))
             }
         };
+
         let result_topics: Vec<_> = self.pipeline.copied_results(sink).into_iter().cloned().collect();
         match sink {
             Sink::Lake(lake) => {
@@ -467,6 +484,7 @@ impl Planner<'_> {
             .iter()
             .filter_map(|chart| self.pipeline.chart_lake(chart))
             .collect();
+
         let owner = lakes.iter().find(|lake| lake.url.starts_with("file:")).map_or("", |lake| &lake.name);
         // The page shows what kafka-lag finds, so its status does not count.
         let script = shell_pipe(&[
@@ -496,13 +514,16 @@ impl Planner<'_> {
             let step = new_step(&format!("maintain.{name}"), name, argv("sh -c", [&script]), Vec::new());
             return steps.push(Step { cadence: Cadence::Daily, ..step });
         }
+
         let cadence = if self.is_continuous { Cadence::Daily } else { Cadence::Always };
         let mut check = Step { cadence, ..task("check", "lake-sink --check", vec![name.clone()]) };
+
         // The check reports on the comparison too, whose heartbeat is old after a pause until it has run again.
         if let Some(capture) = lake.capture.as_ref().and_then(|name| self.pipeline.capture(name)) {
             check.upstream.push(capture.verifier_name());
             check.outlasts_failures = true;
         }
+
         steps.push(check);
         let readers = steps
             .iter()
@@ -555,6 +576,7 @@ mod tests {
         assert_eq!(find_step(&steps, "check.lake").upstream, ["lake"]);
         assert_eq!(find_step(&steps, "check.lag").upstream, ["lake"]);
         assert_eq!(find_step(&steps, "a-orders").upstream, ["check.topics"]);
+
         for (n, step) in steps.iter().enumerate() {
             assert!(
                 step.upstream.iter().all(|id| steps[..n].iter().any(|earlier| earlier.id == *id)),
@@ -579,6 +601,7 @@ mod tests {
                 )
             );
         }
+
         assert_eq!(find_step(&steps, "y-sessions").upstream, ["c-clicks"]);
     }
 

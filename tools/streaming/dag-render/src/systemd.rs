@@ -20,6 +20,7 @@ pub(crate) fn render(
             "a unit needs an absolute path of letters, digits, `.`, `_` and `-`",
         ));
     }
+
     let unit = |name: String, description: &str, body: &str| {
         let header = format!("# {name}, rendered by dag-render: change the document, not this file.");
         (
@@ -27,6 +28,7 @@ pub(crate) fn render(
             format!("{header}\n[Unit]\nDescription={description}\nDocumentation=man:dag-render(1)\n{body}"),
         )
     };
+
     let target = format!("bareplane-{pipeline}.target");
     let state_directory =
         state_dir.strip_prefix("/var/lib/").map_or_default(|path| format!("StateDirectory={path}\n"));
@@ -35,6 +37,7 @@ pub(crate) fn render(
             "Spark's home is {state_dir}; move an existing Ivy cache (~/.ivy2*) there, or it downloads its jars again"
         ));
     }
+
     let mut units = Vec::new();
     let mut wants = String::new();
     for step in steps {
@@ -50,6 +53,7 @@ pub(crate) fn render(
                 }
             }
         };
+
         let commands = if timer.is_some() {
             format!("Type=oneshot\n{}", exec_start(&step.command(), false))
         } else {
@@ -63,6 +67,7 @@ pub(crate) fn render(
             // With `mixed`, a command stops its own children, after the current batch.
             format!("{preparations}{command}KillMode=mixed\nRestart=always\nRestartSec=10\n")
         };
+
         // Ivy keeps Spark's jars below the home directory, and a system user has none.
         let home = if document.is_spark_step(&step.owner) {
             format!("Environment=SPARK_SUBMIT_OPTS=-Duser.home={state_dir}\n")
@@ -74,12 +79,14 @@ pub(crate) fn render(
              [Service]\nUser=bareplane\nNoNewPrivileges=yes\nEnvironmentFile=-/etc/bareplane/{pipeline}.env\n\
              {home}{state_directory}WorkingDirectory={state_dir}\n{commands}"
         );
+
         units.push(unit(format!("{name}.service"), &description, &body));
         units.extend(timer.map(|times| {
             unit(format!("{name}.timer"), &description, &format!("PartOf={target}\n\n[Timer]\n{times}\n"))
         }));
         wants += &format!("Wants={name}.{}\n", if timer.is_some() { "timer" } else { "service" });
     }
+
     units.push(unit(
         target,
         &format!("Pipeline {pipeline}"),

@@ -118,6 +118,7 @@ impl AirflowClient {
                 .get(&self.url(&path), self.request_deadline())?
                 .error_for_status()?
                 .json(MAX_RESPONSE_BYTES)?;
+
             let is_last_page = page.task_instances.is_empty();
             tasks.extend(page.task_instances);
             if is_last_page || tasks.len() >= page.total_entries {

@@ -128,6 +128,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let http = http_client::Client::new(&options).context("using the certificates")?;
     let deadline = Instant::now() + *args.timeout;
+
     let stop = Arc::new(StopSignal::on_signals().unavailable("waiting for signals")?);
     let http = http.with_stop(&stop);
     let base_url = format!("{base_url}/api/v2");
@@ -138,12 +139,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         request_timeout: *args.request_timeout,
         deadline,
     };
+
     let state_file = args.state.as_deref().map(StateFile::open).transpose()?;
     let saved_state = state_file
         .as_ref()
         .map(|state_file| state_file.read(&args.dag, &api.base_url))
         .transpose()?
         .flatten();
+
     let requested_id =
         args.run.clone().or_else(|| args.key.as_deref().map(|key| run_id_for_key(&args.dag, key)));
     let url = Some(api.base_url.clone());

@@ -40,6 +40,7 @@ impl StateFile {
         if !self.path.exists() {
             return Ok(None);
         }
+
         let state_json = files::read_versioned(&self.path, FORMAT_VERSION).context("reading the state")?;
         let context = format!("reading {}", self.path.display());
         let state: RunState = serde_json::from_slice(&state_json).invalid(&context)?;
@@ -48,6 +49,7 @@ impl StateFile {
                 Error::invalid(context, format!("it is about {}", state.dag)).hint("one file for each DAG")
             );
         }
+
         if let Some(saved_url) = state.url.as_ref().filter(|saved_url| *saved_url != url && !state.done) {
             return Err(Error::invalid(context, format!("its run {} is at {saved_url}", state.run))
                 .hint("one file for each Airflow; if Airflow has moved, remove the file and use --run"));
@@ -70,11 +72,13 @@ mod tests {
         let path = dir.path().join("state");
         let file = StateFile::open(&path).unwrap();
         assert_eq!(file.read("d", "a").unwrap(), None);
+
         let mut state = RunState { dag: "d".into(), run: "r".into(), url: None, cleared: 1, done: false };
         file.write(&state).unwrap();
         assert_eq!(StateFile::open(&path).err().map(|error| error.status()), Some(3));
         assert_eq!(file.read("d", "a").unwrap().as_ref(), Some(&state));
         assert_eq!(file.read("other", "a").unwrap_err().status(), 2);
+
         // The format of release 0.1.0 is read; a newer format is rejected.
         let old_format = r#"{"dag":"d","run":"r","cleared":1,"done":false}"#;
         std::fs::write(&path, old_format).unwrap();
@@ -84,6 +88,7 @@ mod tests {
         state.url = Some("b".into());
         file.write(&state).unwrap();
         assert_eq!(file.read("d", "a").unwrap_err().status(), 2);
+
         assert_eq!(file.read("d", "b").unwrap().as_ref(), Some(&state));
         state.done = true;
         file.write(&state).unwrap();

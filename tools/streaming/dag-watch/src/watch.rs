@@ -97,6 +97,7 @@ impl<'a> Watcher<'a> {
             polls_failed_in_a_row: self.max_consecutive_failures,
             elapsed_ms: u64::try_from(self.started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
         })?;
+
         // The run is marked done only once the reader has consumed the result; otherwise the next call
         // reports it again.
         if matches!(error, None | Some("dag_failed"))
@@ -106,6 +107,7 @@ impl<'a> Watcher<'a> {
             self.saved_state.done = true;
             self.save_state()?;
         }
+
         match error {
             None => Ok(Answer::Yes),
             Some("dag_failed") => Ok(Answer::No),
@@ -127,6 +129,7 @@ impl<'a> Watcher<'a> {
                 None => "the state of the run is not known".to_owned(),
             }
         };
+
         // Without a key or a state file, the same command would trigger another run.
         if self.args.trigger && self.args.key.is_none() && self.state_file.is_none() {
             return format!(
@@ -162,12 +165,14 @@ impl<'a> Watcher<'a> {
         if self.args.trigger {
             self.trigger()?;
         }
+
         loop {
             let run = self.with_retries(|watcher| watcher.api.get_run(&watcher.saved_state.run), true)?;
             let mut is_stalled = run.state == self.run_state;
             if !is_stalled {
                 self.emit_state(None, run.state.clone(), None, run.times, out)?;
             }
+
             // Reporting tasks is best effort: only the state of the run decides the result.
             self.polls += 1;
             match self.api.list_tasks(&self.saved_state.run) {
@@ -177,6 +182,7 @@ impl<'a> Watcher<'a> {
                 }
                 Err(error) => self.record_failed_poll(&error),
             }
+
             let is_finished = matches!(run.state.as_deref(), Some("success" | "failed"));
             self.run_state = run.state;
             if is_finished {
@@ -190,6 +196,7 @@ impl<'a> Watcher<'a> {
             } else {
                 self.check_paused(is_stalled);
             }
+
             self.wait(*self.args.every)?;
         }
     }
@@ -228,12 +235,14 @@ impl<'a> Watcher<'a> {
                 Err(http_client::Error::Stopped(_)) => return Err(WatchError::GaveUp("interrupted")),
                 Err(error) => error,
             };
+
             // An authentication error after an earlier success may be due to a token that is being renewed.
             let may_be_renewing =
                 self.has_responded && permanent_error_code(&error, is_run_request) == Some("auth");
             if permanent_error_code(&error, is_run_request).is_some() && !may_be_renewing {
                 return Err(permanent_error(&self.saved_state.dag, &error, is_run_request).into());
             }
+
             self.record_failed_poll(&error);
             // A request that the deadline cut short does not show that Airflow is unavailable.
             let is_before_deadline = Instant::now() < self.api.deadline;
@@ -242,6 +251,7 @@ impl<'a> Watcher<'a> {
             {
                 return Err(WatchError::GaveUp("network"));
             }
+
             self.wait(
                 retry.next_delay(None).unwrap_or(min_delay).max(error.retry_after().unwrap_or_default()),
             )?;
@@ -281,6 +291,7 @@ impl<'a> Watcher<'a> {
             let current_state = (task.state.clone(), task.try_number);
             let task_key = (task.id.clone(), task.map_index);
             let previous_state = self.reported_tasks.insert(task_key, current_state.clone());
+
             if previous_state.as_ref() != Some(&current_state)
                 && (previous_state.is_some() || current_state.0.is_some())
             {
@@ -298,6 +309,7 @@ impl<'a> Watcher<'a> {
                 )?;
             }
         }
+
         Ok(())
     }
 
@@ -362,6 +374,7 @@ mod tests {
             .unwrap();
         let stop = Arc::new(stop);
         let api = api(&silent_listener, &stop);
+
         let args = args(&["--run", "r"]);
         let mut watcher = Watcher::new(&api, saved_state(), None, &stop, &args);
         let poll_result = watcher.with_retries(|watcher| watcher.api.get_run("r"), true);
@@ -372,6 +385,7 @@ mod tests {
     #[test]
     fn a_conflict_after_a_lost_response_is_not_an_existing_run() {
         const CONFLICT: &[u8] = b"HTTP/1.1 409 Conflict\r\ncontent-length: 0\r\n\r\n";
+
         for (responses, attached) in [(vec![CONFLICT], true), (vec![&CONFLICT[..0], CONFLICT], false)] {
             let airflow = TcpListener::bind("127.0.0.1:0").unwrap();
             let stop = Arc::new(StopSignal::on_signals().unwrap());
@@ -384,6 +398,7 @@ mod tests {
                     stream.write_all(response).unwrap();
                 }
             });
+
             let mut watcher = Watcher::new(&api, saved_state(), None, &stop, &args);
             assert!(watcher.trigger().is_ok());
             assert_eq!(watcher.is_attached, attached);
@@ -403,6 +418,7 @@ mod tests {
             stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 18\r\n\r\n{\"is_paused\":true}").unwrap();
             String::from_utf8_lossy(&request[..length]).into_owned()
         });
+
         let (args, trigger_args) = (args(&["--run", "r"]), args(&["--trigger"]));
         let mut watcher = Watcher::new(&api, saved_state(), None, &stop, &args);
         watcher.check_paused(true);
@@ -411,6 +427,7 @@ mod tests {
         watcher.check_paused(false);
         assert_eq!(watcher.resume_hint(), "the state of the run is not known; run this again to continue");
         watcher.run_state = Some("queued".into());
+
         watcher.consecutive_failures = 2;
         assert!(watcher.resume_hint().starts_with("the run was queued when Airflow last answered; "));
         watcher.consecutive_failures = 0;

@@ -49,6 +49,7 @@ pub(crate) fn check_not_a_twin(
                 && shared * 2 > rules.columns.len()
                 && masked.any(|path| has_column(path.top_level_name()))
     };
+
     match selection.capture.rules.iter().find(is_twin) {
         Some((twin, _)) if !selection.has_rules(table) => Err(Error::invalid(
             "taking its snapshot",
@@ -83,6 +84,7 @@ pub(crate) fn find_breaking_change(before: &SourceColumns, after: &SourceColumns
             && new == "timestamp"
             && new_detail.is_none();
         let is_breaking = !gets_zone && (!can_hold(new, old) || old_detail != new_detail);
+
         if is_breaking {
             Some(format!(
                 "the column {name} was {}, and is {}",
@@ -93,6 +95,7 @@ pub(crate) fn find_breaking_change(before: &SourceColumns, after: &SourceColumns
             None
         }
     });
+
     // A dropped column is followed, also if other columns take its place as the key.
     let has_dropped_key =
         !after.key.is_empty() && before.key.iter().any(|name| after.type_of(name).is_none());
@@ -131,6 +134,7 @@ mod tests {
         for columns in ["", r#","n":"decimal(9,3)""#, r#","n":"decimal","m":"date""#] {
             assert_eq!(find_breaking_change(&before, &table(columns, "id")), None);
         }
+
         for (columns, key) in [
             (r#","m":"decimal(8,2)""#, "id"),
             (r#","n":"decimal(8,3)""#, "id"),

@@ -43,6 +43,7 @@ pub(crate) fn run(
     };
     let selection =
         source.select(relations, |relations| Selection::new(capture, relations, &[], &BTreeMap::new()));
+
     let access = ACCESS.finding(&capture.name, Status::Pass);
     let entries = selection.unmatched.iter().map(|entry| finding(&ENTRY, &capture.name, Status::Warn, entry));
     let mut has_passed = out.emit_findings(std::iter::once(access).chain(entries))? == Answer::Yes;
@@ -62,6 +63,7 @@ pub(crate) fn run(
         };
         has_passed &= out.emit_findings(findings)? == Answer::Yes;
     }
+
     Ok(Answer::from(has_passed))
 }
 
@@ -76,6 +78,7 @@ fn check_table(
     let context = "reading its columns";
     let columns = source.columns(name, &rules.columns).context(context)?;
     admission::check_not_a_twin(selection, name, &columns)?;
+
     let unmatched = ColumnTrace::check(rules, &columns, &SourceColumns::default())?;
     cleaned_columns(&rules.clean, &columns)?;
     let all_columns = if rules.columns.is_empty() {
@@ -84,6 +87,7 @@ fn check_table(
         source.columns(name, &[]).context(context)?
     };
     let summary = ColumnTrace::new(&rules.clean, &columns).summary(&all_columns);
+
     let entries = unmatched.into_iter().map(|entry| Finding {
         fix: entry.hint,
         ..ENTRY.finding(target, Status::Warn).with_current(entry.message)

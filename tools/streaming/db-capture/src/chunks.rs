@@ -71,6 +71,7 @@ impl Chunks {
             }
         };
         ndjson::for_each_field(row.as_bytes(), visit).ok()?;
+
         let parts: Vec<_> = parts.into_iter().collect::<Option<_>>()?;
         let zone = match self.range.locate(&KeyBound::from_json(parts.first()?)?) {
             Ordering::Greater => Zone::Unread,
@@ -108,6 +109,7 @@ impl Chunks {
             held.extend_from_slice(line);
             return Some(());
         }
+
         let earlier = match old_zone {
             Zone::Published => {
                 held.extend(delete_record(old_row, source_of(line)?).bytes());
@@ -116,6 +118,7 @@ impl Chunks {
             Zone::Starting => self.corrections.insert(old_key.clone(), None).flatten(),
             Zone::Unread => None,
         };
+
         let Some((row, (key, zone))) = new else { return Some(()) };
         let marked = json_null::mark(row, json_nulls);
         let row = marked.as_deref().unwrap_or(row);
@@ -127,6 +130,7 @@ impl Chunks {
             }
             None => (row.to_owned(), unchanged.clone()),
         };
+
         match zone {
             Zone::Unread => {}
             _ if !omitted.is_empty() && key != old_key => return None,
@@ -146,6 +150,7 @@ impl Chunks {
         if self.corrections.is_empty() {
             return Some(lines);
         }
+
         let mut corrected = Vec::with_capacity(lines.len());
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
             let row = change::read(line.trim_ascii_end())?.after?;
@@ -157,6 +162,7 @@ impl Chunks {
                 }
             }
         }
+
         if is_last {
             for (row, omitted) in std::mem::take(&mut self.corrections).into_values().flatten() {
                 corrected.extend(omitted.is_empty().then(|| record_of(&row))?);
@@ -190,9 +196,11 @@ mod tests {
         if kind == 0 {
             return record("d", &json!({"id": id}), &Value::Null, &[]);
         }
+
         let target = if kind == 1 && !table.contains_key(&target) { target } else { id };
         let omits_long = time.is_multiple_of(3);
         table.insert(target, json!({"id": target, "n": time, "long": if omits_long { old["long"].clone() } else { time.into() }}));
+
         let after = if omits_long { json!({"id": target, "n": time}) } else { table[&target].clone() };
         record(
             "u",

@@ -65,6 +65,7 @@ impl HeldChanges {
             }
             if lines.len() > MAX_STORED_BYTES { held.append(&std::mem::take(&mut lines)) } else { Ok(()) }
         })?;
+
         held.append(&lines)?;
 
         held.durable = Some((held_topic, key));
@@ -86,6 +87,7 @@ impl HeldChanges {
                 }
             }
         }
+
         self.append(lines)
     }
 

@@ -95,6 +95,7 @@ impl<'a> Job<'a> {
             let digest = files::sha256_hex(&[b"a check of the key ", &key.bytes[..]].concat());
             digests.insert(digest[..16].to_owned());
         }
+
         if digests.is_empty() { None } else { Some(Vec::from_iter(digests).join(" ")) }
     }
 

@@ -237,6 +237,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Some((_, capture)) => capture,
         None => Stream::find_capture(&pipeline, step.step.as_deref())?,
     };
+
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(step.brokers.deadline()));
     let stop = Arc::new(stop.context("catching signals")?);
     let connect = || {
@@ -248,6 +249,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Stream::new(&pipeline, capture, connection.with_stop_check(move || stop.is_requested()))
     };
+
     match (&args.command, &source) {
         (Command::Check(_), None) => check::run(&pipeline, capture, &stop, out),
         (Command::Check(_), Some(_)) => Err(Error::invalid("reading --step", "`check` is for captures")

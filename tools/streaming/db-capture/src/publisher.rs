@@ -230,6 +230,7 @@ impl Sender {
         let marks = Marks { position, ends_snapshot, columns: None }.position_header(&self.stream_name);
         let marks = (Marks::HEADER, Some(marks.as_bytes()));
         let columns = (SourceColumns::HEADER, self.columns.as_deref());
+
         // The sinks of earlier releases look for a source's columns in the first header only.
         let headers: &[_] = match (&self.columns, message.json_nulls) {
             (None, None) => &[marks],
@@ -247,6 +248,7 @@ impl Sender {
             headers,
             ..OutgoingMessage::default()
         })?;
+
         if !self.repeats_columns {
             self.columns = None;
         }

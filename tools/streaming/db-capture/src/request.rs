@@ -69,6 +69,7 @@ pub(crate) fn submit(stream: &Stream, tables: &[String]) -> cli::Result {
     for name in tables {
         writer.put(&Entry::Request(name.clone(), now_ms()))?;
     }
+
     writer.commit()?;
     cli::info(format!("requested {}; kafka-lag names each until its copies are replaced", tables.join(", ")));
     Ok(Answer::Yes)

@@ -130,6 +130,7 @@ impl<'a> Run<'a> {
         } else {
             self.open_tables(lost)?;
         }
+
         self.open_log(lost.is_some())?;
 
         let goal = if self.job.is_bounded { Goal::End } else { Goal::Arrived };
@@ -158,6 +159,7 @@ impl<'a> Run<'a> {
                 self.stop.sleep(round.saturating_sub(started_at.elapsed()));
             }
         }
+
         Err(Error::unavailable(&self.source.context, self.stop.reason()).into())
     }
 
@@ -178,6 +180,7 @@ impl<'a> Run<'a> {
             }
             return Ok(());
         };
+
         if let Some(position) = &self.state.log
             && position.at.is_some()
             && !is_lost
@@ -207,11 +210,13 @@ impl<'a> Run<'a> {
             if let Some(warning) = log.take_warning() {
                 cli::warn_with_hint(warning.message, warning.hint);
             }
+
             self.publish_changes()?;
             if progress != Progress::Partial {
                 return Ok(progress == Progress::CaughtUp);
             }
         }
+
         Ok(true)
     }
 
@@ -275,6 +280,7 @@ impl<'a> Run<'a> {
         if is_bounded || phase.problem() != Some(&problem) {
             cli::warn_with_hint(format!("{name} is stopped: {}", problem.message), fix);
         }
+
         phase.stop(problem);
         Ok(())
     }

@@ -230,6 +230,7 @@ fn a_lost_log_stops_a_source_whose_rows_are_counted_until_a_request() {
         seed(),
     );
     world.run(None, 3).unwrap();
+
     let published = oracle::inserted_ids(&world.cluster.borrow());
     world.table.borrow_mut().lose_log();
 

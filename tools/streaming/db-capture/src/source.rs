@@ -43,6 +43,7 @@ fn log_options(pipeline: &Pipeline, capture: &Capture, source: Option<&pipeline:
     if name.len() > MAX_SLOT_BYTES {
         name.replace_range(MAX_SLOT_BYTES - hash.len().., hash);
     }
+
     // People give their replicas low numbers.
     let derived_server_id = u32::from_str_radix(hash, 16).unwrap_or_default() | 1 << 31;
 
@@ -59,6 +60,7 @@ fn log_options(pipeline: &Pipeline, capture: &Capture, source: Option<&pipeline:
         options.accept_gaps = source.accept_gaps;
         options.accept_no_key = true;
     }
+
     options
 }
 
@@ -162,6 +164,7 @@ impl Source {
         if unlisted.is_empty() {
             return selection;
         }
+
         relations.extend(unlisted);
         select(&relations)
     }

@@ -36,6 +36,7 @@ impl Supervisor<'_> {
             if !job.is_bounded && stop.is_requested() && !stop.is_timed_out() {
                 return Ok(());
             }
+
             self.stream.report_failure(&job.capture.name, &error);
 
             // The service of a source waits for the remedy, as a capture does for that of a table.
@@ -43,11 +44,13 @@ impl Supervisor<'_> {
             if job.is_bounded || error.status() != 2 {
                 return Err(error);
             }
+
             let message = format!("{} is stopped: {error}", source.table);
             if message != last_message {
                 cli::warn_with_hint(&message, error.hint_text().unwrap_or_default());
                 last_message = message;
             }
+
             job.write_metrics(0, 0).or_else(cli::skip_metrics)?;
             if stop.sleep(RETRY_DELAY) && !stop.is_timed_out() {
                 return Ok(());

@@ -40,6 +40,7 @@ impl Acks {
                 Ok(_) if poll_fds[0].any() != Some(true) => break,
                 Ok(_) => {}
             }
+
             let mut bytes = [0; 4096];
             // Read unbuffered: `poll` does not see data that waits in a buffer.
             let bytes_read = nix::unistd::read(stdin.as_fd(), &mut bytes).unavailable(context)?;
@@ -47,6 +48,7 @@ impl Acks {
             self.feed(bytes.get(..bytes_read).unwrap_or_default())?;
             wait = false;
         }
+
         Ok((!self.is_closed || self.acked_rows > 0).then_some(self.acked_rows))
     }
 
@@ -61,6 +63,7 @@ impl Acks {
             bytes = &bytes[end + 1..];
             let line = String::from_utf8_lossy(&self.partial_line).trim().to_owned();
             self.partial_line.clear();
+
             let rows: u64 = line.parse().map_err(|_| {
                 Error::invalid(
                     context,
@@ -72,6 +75,7 @@ impl Acks {
             }
             self.acked_rows = rows;
         }
+
         self.partial_line.extend_from_slice(bytes);
         if self.partial_line.len() > MAX_LINE_BYTES {
             return Err(Error::invalid(context, "a line is longer than a number"));

@@ -88,6 +88,7 @@ pub(crate) fn capture(job: &Job, args: &Args, output: &mut Output) -> cli::Resul
             shown_warnings: HashSet::new(),
             saved_at: Instant::now(),
         };
+
         match capture.run() {
             Ok(Some(answer)) => return Ok(answer),
             Ok(None) => forget_position(&mut output.checkpoint),
@@ -170,6 +171,7 @@ impl Capture<'_, '_> {
         if self.output.checkpoint.rows > 0 {
             self.output.deliver(&snapshot.first_line(), 1)?;
         }
+
         let mut has_more = true;
         while has_more {
             self.output.check_not_stopped()?;
@@ -257,6 +259,7 @@ impl Capture<'_, '_> {
             if is_finished || must_confirm || self.complete.rows > 0 || self.saved_at.elapsed() >= heartbeat {
                 self.commit()?;
             }
+
             self.output.seal_if_due()?;
 
             if is_finished && let Some(error) = self.deferred_error.take() {
@@ -268,6 +271,7 @@ impl Capture<'_, '_> {
             if is_finished {
                 return Ok(Some(Answer::Yes));
             }
+
             if progress == Progress::CaughtUp {
                 self.output.stop.sleep(IDLE_PAUSE);
             }
@@ -300,6 +304,7 @@ impl Capture<'_, '_> {
             // The next run must find the same.
             self.table().bookmark.fingerprint = self.complete.bookmark.fingerprint.clone();
         }
+
         self.complete.bookmark = self.table().bookmark.clone();
         Ok(Identity::Same)
     }
@@ -355,6 +360,7 @@ impl Capture<'_, '_> {
                 self.output.check_not_stopped()?;
                 continue;
             }
+
             self.accept_transaction(has_news || progress != Progress::Committed);
             if progress != Progress::Committed {
                 if let Some(warning) = self.log.take_warning() {
@@ -386,6 +392,7 @@ impl Capture<'_, '_> {
             };
             return Err(self.error("log_gaps", &reason, &format!("{}{remedy}", hints::RESNAPSHOT)));
         }
+
         for finding in std::mem::take(&mut self.report().findings) {
             match self.refuse(&finding) {
                 Some(error) => return Err(error),
@@ -397,6 +404,7 @@ impl Capture<'_, '_> {
         if self.job.accept_schema {
             return Ok(());
         }
+
         let mut stored = self.output.checkpoint.columns.clone();
         stored.sort();
         signatures.sort();
@@ -518,6 +526,7 @@ impl Capture<'_, '_> {
                 hint: "an open transaction keeps it: see pg_stat_activity".into(),
             });
         }
+
         Ok(bytes > limit.bytes)
     }
 }

@@ -17,6 +17,7 @@ fn hint_for(error: &database::Error) -> Option<String> {
     if error.hint.is_some() {
         return error.hint.clone();
     }
+
     let hint = match error.code? {
         "schema_changed" => ACCEPT_SCHEMA,
         "table_replaced" => "--resnapshot reads all rows again; --accept-gaps continues without them",

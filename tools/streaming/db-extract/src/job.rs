@@ -119,6 +119,7 @@ impl Job {
         if mode == Mode::Incremental && query.cursor.is_empty() {
             return Err(invalid("incremental reading needs a cursor").hint("--cursor updated_at,id"));
         }
+
         let has_overlap = overlap.is_some_and(|overlap| overlap.ms > 0);
         if mode != Mode::Incremental && (!query.cursor.is_empty() || has_overlap) {
             return Err(invalid("--cursor and --overlap only apply to --mode incremental"));
@@ -176,6 +177,7 @@ impl Job {
         if should_resnapshot {
             forget_position(&mut checkpoint);
         }
+
         checkpoint.of = self.description().to_string();
         checkpoint.resnapshot.clone_from(&self.resnapshot);
         Ok((checkpoint, should_resnapshot))

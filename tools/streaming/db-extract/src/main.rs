@@ -390,6 +390,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let extract_result = run::run(&job, args, out, &mut counts)
         .map_err(|error| if args.pipeline.is_some() { hints::with_document_keys(error) } else { error });
     cli::verbose(counts.to_string());
+
     let metrics_written = args.metrics.write(&counts.metrics());
     let answer = extract_result.and_then(|answer| metrics_written.map(|()| answer))?;
     if let Some(column) = &counts.null_cursor_column {

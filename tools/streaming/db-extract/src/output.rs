@@ -47,6 +47,7 @@ impl Destination {
         if std::fs::metadata("/dev/null").is_ok_and(is_null) {
             return Ok(Self::Stdout);
         }
+
         Err(Error::invalid(
             "reading arguments",
             "with --state, standard output must be a file: the next run would skip the rows of a reader that fails",
@@ -264,6 +265,7 @@ impl<'a> Output<'a> {
         let (Destination::Acknowledged(acks), Some(state)) = (&mut self.destination, &mut self.state) else {
             return Ok(());
         };
+
         while let Some(rows) = state.awaited_rows() {
             let acked_rows = acks.read(&self.stop, true)?.unwrap_or_default();
             state.acknowledge(acked_rows)?;
@@ -275,6 +277,7 @@ impl<'a> Output<'a> {
                     .hint("the next run sends the others again"));
             }
         }
+
         Ok(())
     }
 

@@ -46,6 +46,7 @@ pub(crate) fn read_new(job: &Job, output: &mut Output) -> cli::Result {
         accept_schema: job.accept_schema,
         keeps_digest: false,
     };
+
     let reader = CursorReader::open(&job.url, job.password.as_deref(), &options, output.checkpoint.clone());
     let mut reader = with_hint(&context, reader)?;
     output.checkpoint = reader.checkpoint();
@@ -66,6 +67,7 @@ fn deliver_batches(job: &Job, reader: &mut CursorReader, output: &mut Output) ->
     let context = job.context();
     let mut batch = Batch::default();
     let mut unsaved_rows = 0;
+
     loop {
         let has_more = match with_hint(&context, reader.next_batch(&mut batch)) {
             Err(error) if unsaved_rows > 0 => return save(reader, false, output).and(Err(error)),
@@ -75,6 +77,7 @@ fn deliver_batches(job: &Job, reader: &mut CursorReader, output: &mut Output) ->
         if output.is_closed() {
             return Ok(());
         }
+
         if !has_more {
             save(reader, job.mode == Mode::Snapshot, output)?;
             output.close_stdout()?;
@@ -86,6 +89,7 @@ fn deliver_batches(job: &Job, reader: &mut CursorReader, output: &mut Output) ->
             save(reader, false, output)?;
             unsaved_rows = 0;
         }
+
         output.throttle();
         if output.has_failed_commands() || output.stop.is_requested() {
             if unsaved_rows > 0 {

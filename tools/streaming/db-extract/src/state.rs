@@ -27,6 +27,7 @@ impl State {
         if !path.try_exists().context(&context)? {
             return Ok((state, None));
         }
+
         let state_json = files::read_versioned(path, STATE_FORMAT_VERSION).context("reading the state")?;
         let checkpoint = serde_json::from_slice(&state_json).map_err(|error| {
             Error::invalid(&context, format!("not a state file of db-extract: {error}"))

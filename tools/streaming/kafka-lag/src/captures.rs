@@ -27,9 +27,11 @@ impl Captures {
             if sinks.is_empty() && !is_selected(&capture.name) {
                 continue;
             }
+
             let stream = Stream::new(&self.pipeline, capture, connection.clone())?;
             let state = stream.read_state()?;
             findings.extend(stream.findings(&state, sinks.iter().copied(), &self.path));
+
             // Between two scheduled runs, messages are expected to wait.
             for sink in sinks
                 .iter()
@@ -43,6 +45,7 @@ impl Captures {
                     .iter()
                     .filter(|lag| lag.group == group && lag.partition == 0 && is_flowing(&lag.topic));
                 let oldest = waiting.filter_map(|lag| Some((lag.age_ms?, &lag.topic))).max();
+
                 if let Some((age_ms, topic)) =
                     oldest.filter(|(age_ms, _)| *age_ms > stream.patience_ms() + sink.commit_interval().ms)
                 {

@@ -25,6 +25,7 @@ fn last_message(topic: &str, connection: &Connection) -> kafka::Result<Option<Ve
     if matches!(cluster.topic(topic), Err(kafka::Error::NoSuchTopic(_))) {
         return Ok(None);
     }
+
     let partition = TopicPartition::new(topic, 0);
     let partitions = std::slice::from_ref(&partition);
     let start = cluster.start_offsets(partitions)?[&partition];

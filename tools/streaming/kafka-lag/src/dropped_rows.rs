@@ -94,6 +94,7 @@ impl DropCheck<'_> {
                 );
             }
         }
+
         Ok(findings)
     }
 
@@ -119,6 +120,7 @@ impl DropCheck<'_> {
             add(Cause::Rejected, &reject_topic, report.rejected);
             add(Cause::Lost, &reject_topic, report.dropped.lost);
         }
+
         counts.retain(|_, count| *count > 0);
         counts
     }
@@ -153,6 +155,7 @@ impl DropCheck<'_> {
                 offsets.insert(partition, handled.offset);
             }
         }
+
         offsets.retain(|partition, offset| *offset < end_offsets[partition]);
 
         let mut count = 0;
@@ -175,6 +178,7 @@ impl DropCheck<'_> {
         let Drops { cause, topic, count, is_partial_count } = drops;
         let name = reader.step.name;
         let path = values::quoting::shell_word(self.path);
+
         // A row may have been rejected because the registry cannot decode it.
         let has_registry = self.pipeline.kafka.as_ref().is_some_and(|kafka| kafka.registry.is_some());
         let reject = if has_registry { format!(" --reject {topic}.undecoded") } else { String::new() };

@@ -49,6 +49,7 @@ pub(crate) fn compute_lag(
     if lag < 0 {
         return (None, None, LagState::Ahead);
     }
+
     if committed < offsets.begin {
         return (Some(lag), age_ms, LagState::Expired);
     }
@@ -84,6 +85,7 @@ pub(crate) fn limit_violations(
         *lag += u64::try_from(unread_count).unwrap_or_default();
         *age = (*age).max(record.age_ms.unwrap_or_default());
     }
+
     for (group, (lag, age)) in lag_by_group {
         if let Some(max) = limits.max_lag.filter(|max| lag > *max) {
             violations.push(format!("group {group} is {lag} messages behind, more than {max}"));
@@ -92,6 +94,7 @@ pub(crate) fn limit_violations(
             violations.push(format!("the oldest unread message of group {group} is {} s old", age / 1000));
         }
     }
+
     for (topic, &newest_age_ms) in newest_ages {
         match (limits.freshness, newest_age_ms) {
             (Some(max), Some(age)) if Duration::from_millis(age) > max => {
@@ -153,6 +156,7 @@ mod tests {
             compute_lag(offsets(None, 0, 10), Probe::Message(Some(5)), 7),
             (None, Some(2), LagState::Uncommitted)
         );
+
         assert_eq!(offsets(3, 5, 10).first_unread_offset(), Some(5));
         assert_eq!(
             (offsets(None, 5, 5).first_unread_offset(), offsets(10, 0, 10).first_unread_offset()),
@@ -186,6 +190,7 @@ mod tests {
             freshness: Some(Duration::from_secs(freshness)),
         };
         assert_eq!(limit_violations(&records, limits(11, 9, 2)), Vec::<String>::new());
+
         assert_eq!(
             limit_violations(&records, limits(10, 8, 1)),
             [
@@ -194,6 +199,7 @@ mod tests {
                 "the newest message of V is 2 s old"
             ]
         );
+
         assert_eq!(
             limit_violations(
                 &[record("b", None, None, None)],

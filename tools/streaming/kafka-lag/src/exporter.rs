@@ -33,9 +33,11 @@ fn render(measurement: Option<(&Measurement, &[Finding])>, is_alarm: bool) -> St
     let mut page = MetricsPage::new(Format::Prometheus);
     let flag = |is_set: bool| [(Vec::<(&str, &str)>::new(), f64::from(is_set))];
     page.add_family("kafka_lag_up", "Whether the last check succeeded.", flag(measurement.is_some()));
+
     let Some((Measurement { records, newest_ages, .. }, findings)) = measurement else {
         return page.finish();
     };
+
     page.add_family("kafka_lag_alarm", "Whether a limit is exceeded, or messages were lost.", flag(is_alarm));
     let mut problems = BTreeMap::new();
     for finding in findings {
@@ -44,6 +46,7 @@ fn render(measurement: Option<(&Measurement, &[Finding])>, is_alarm: bool) -> St
             f64::from(finding.is_failing()),
         );
     }
+
     page.add_family("kafka_lag_finding", "1 if a check of a capture fails, 0 if it warns.", problems);
     let series = |value: fn(&Lag) -> f64| {
         records.iter().map(move |lag| {
@@ -57,6 +60,7 @@ fn render(measurement: Option<(&Measurement, &[Finding])>, is_alarm: bool) -> St
             )
         })
     };
+
     page.add_family(
         "kafka_lag_messages",
         "Offsets that the group has yet to read.",
@@ -67,11 +71,13 @@ fn render(measurement: Option<(&Measurement, &[Finding])>, is_alarm: bool) -> St
         "Age of the oldest unread message.",
         series(|lag| lag.age_ms.unwrap_or_default() as f64 / 1000.0),
     );
+
     let ends: BTreeMap<_, _> = records
         .iter()
         .map(|lag| ([("topic", lag.topic.clone()), ("partition", lag.partition.to_string())], lag.end as f64))
         .collect();
     page.add_family("kafka_lag_offsets_total", "The end offset of the partition.", ends);
+
     let ages = newest_ages
         .iter()
         .filter_map(|(topic, age)| Some(([("topic", topic.clone())], (*age)? as f64 / 1000.0)));

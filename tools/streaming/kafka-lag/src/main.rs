@@ -189,6 +189,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         max_age: args.max_age.map(Duration::from).or(watch_settings.age_max.map(Duration::from)),
         freshness: args.freshness.map(Duration::from).or(watch_settings.freshness.map(Duration::from)),
     };
+
     let is_max_from_document = limits.max_lag.is_some() && args.max.is_none();
     let hold_duration = args.lasting.map(Duration::from);
     let hold_duration =
@@ -199,6 +200,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         None => LagQuery { groups: args.groups.clone(), is_for_all_groups: args.all, ..LagQuery::default() },
     };
     query.topics.clone_from(&args.topics);
+
     query.include_newest_age |= limits.freshness.is_some() || args.listen.is_some();
     let exporter = args.listen.map(Exporter::listen).transpose()?;
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
@@ -268,16 +270,19 @@ impl Monitor {
                     return Err(error).context("asking the brokers");
                 }
             };
+
             let records = &measurement.records;
             for record in records.iter().filter(|_| self.exporter.is_none()) {
                 out.emit(record)?;
             }
+
             out.flush()?;
             let mut findings = self.capture_findings(connection, records)?;
             let verdict = observer.judge(stalls, Instant::now());
             findings.extend(drops);
             findings.extend(verdict.findings);
             out.emit_findings(findings.iter().filter(|_| self.exporter.is_none()))?;
+
             let mut alarms = evaluate::data_loss_warnings(records);
             alarms.extend(findings.iter().filter(|finding| finding.is_failing()).map(captures::summary));
             let violations = evaluate::limit_violations(&measurement, self.limits);
@@ -285,6 +290,7 @@ impl Monitor {
             if violations.is_empty() {
                 exceeded_since = None;
             }
+
             let has_persisted = !violations.is_empty() && started_at.elapsed() >= self.hold_duration;
             let is_alarm = has_persisted || !alarms.is_empty();
             if let Some(exporter) = &self.exporter {
@@ -293,6 +299,7 @@ impl Monitor {
                 alarms.iter().chain(violations.iter().filter(|_| has_persisted)).for_each(cli::warn);
                 return Ok(Answer::No);
             }
+
             if violations.is_empty() && !verdict.is_undecided && self.watch_interval.is_none() {
                 for group in self
                     .query
@@ -304,6 +311,7 @@ impl Monitor {
                 }
                 return Ok(Answer::Yes);
             }
+
             let min_pause = if verdict.is_undecided { OBSERVATION_INTERVAL } else { Duration::ZERO };
             if self.wait_for_next_check(min_pause, out) {
                 return self.interrupted_result();
@@ -330,6 +338,7 @@ impl Monitor {
                 .stalls
                 .extend(query::with_retries(connection, || stall_check.stalls(&reader, &check.measurement))?);
         }
+
         Ok(check)
     }
 

@@ -88,6 +88,7 @@ impl LagQuery {
         for name in &self.topics {
             partitions.extend(cluster.wait_for_topic(name)?.topic_partitions());
         }
+
         let groups = match self.groups.as_slice() {
             [] if self.is_for_all_groups => {
                 let names = cluster.groups()?.into_iter().map(|group| group.name);
@@ -96,6 +97,7 @@ impl LagQuery {
             names => names.to_vec(),
         };
         let all_groups = [groups.as_slice(), &self.optional_groups, &self.reporting_groups].concat();
+
         let fetch_group = |group| self.fetch_group(connection, &cluster, group, &partitions);
         let results = all_groups.chunks(CONCURRENT_GROUPS).flat_map(|groups| {
             std::thread::scope(|scope| {
@@ -106,6 +108,7 @@ impl LagQuery {
                     .collect::<Vec<_>>()
             })
         });
+
         let mut results = all_groups.iter().zip(results);
 
         let mut records = Vec::new();
@@ -130,6 +133,7 @@ impl LagQuery {
         partitions.retain(|TopicPartition { topic, .. }| {
             self.fresh_topics.contains(topic) && !measurement.newest_ages.contains_key(topic)
         });
+
         let unread = measure(connection, &cluster, "", &partitions, &BTreeMap::new(), true)?;
         measurement.newest_ages.extend(Measurement::from(unread).newest_ages);
         Ok(Measurement { reports, ..measurement })
@@ -164,6 +168,7 @@ impl LagQuery {
         if is_named {
             consumed_topics.extend(&self.topics);
         }
+
         let partitions: Vec<_> = partitions
             .iter()
             .filter(|partition| consumed_topics.contains(&partition.topic))
@@ -200,6 +205,7 @@ fn measure(
             )
         })
         .collect();
+
     let unread_offsets = offsets
         .iter()
         .filter_map(|(partition, offsets)| Some((partition.clone(), offsets.first_unread_offset()?)));
@@ -214,6 +220,7 @@ fn measure(
         let (lag, age_ms, state) = compute_lag(offsets, probe, now_ms);
         let newest_age_ms =
             newest_times.get(&partition).map(|time| u64::try_from(now_ms - time).unwrap_or_default());
+
         Lag {
             at: cli::rfc3339(now).to_string(),
             group: group.to_owned(),
@@ -237,6 +244,7 @@ pub(crate) fn with_retries<T>(connection: &Connection, request: impl FnMut() -> 
     let retry = Retry::new(Duration::from_millis(100), Duration::from_millis(200))
         .timeout(connection.request_timeout());
     let started_at = Instant::now();
+
     // The timeout shrinks on a stop request.
     let is_retryable = |error: &Error| {
         matches!(error, Error::Network(_) | Error::OffsetOutOfRange(_))
@@ -287,6 +295,7 @@ fn newest_timestamps(
             (partition.clone(), offsets.begin.max(offsets.end - lookback))
         };
         let start_offsets: BTreeMap<_, _> = unresolved_partitions.map(lookback_start).collect();
+
         scan(connection, &start_offsets, |partition, message| match message {
             Some(message) => {
                 if let Some(time) = message.time_ms() {
@@ -298,6 +307,7 @@ fn newest_timestamps(
             None => true,
         })?;
     }
+
     Ok(newest_times)
 }
 
@@ -311,6 +321,7 @@ pub(crate) fn scan(
     if from.is_empty() {
         return Ok(());
     }
+
     let mut remaining_partitions: BTreeSet<TopicPartition> = from.keys().cloned().collect();
     let consumer = open_consumer(connection, from)?;
     let started_at = Instant::now();
@@ -330,6 +341,7 @@ pub(crate) fn scan(
             remaining_partitions.remove(&partition);
         }
     }
+
     Ok(())
 }
 

@@ -91,6 +91,7 @@ impl StallCheck<'_> {
                 );
             }
         }
+
         Ok(stalls)
     }
 
@@ -124,6 +125,7 @@ impl StallCheck<'_> {
             None if !has_run => wait_ms > pause_ms && self.age_of_deployment_ms()? > Some(pause_ms),
             None => false,
         };
+
         if is_overdue {
             return Ok(Some(Stall::Certain(finding)));
         }
@@ -149,6 +151,7 @@ impl StallCheck<'_> {
         if wait_ms <= pause_ms(self.pipeline).max(DEFAULT_PAUSE_MS) {
             return None;
         }
+
         let current =
             format!("{partition} has lacked its end mark for {}", Span::from_millis(wait_ms / 1000 * 1000));
         Some(Stall::Certain(UNENDED_SNAPSHOT.finding(group, Status::Fail).with_current(current)))
@@ -203,6 +206,7 @@ fn held_windows(
     if windows.time.idle.is_some() {
         return None;
     }
+
     let reports = || measurement.reports_of(group).map(|(_, report)| report);
     let earliest_us = reports().filter_map(|report| report.earliest_us).min()?;
     let newest_us = reports().filter_map(|report| report.latest_us).max()?;
@@ -216,6 +220,7 @@ fn held_windows(
             silent_partitions.push((reached_us, TopicPartition::new(&lag.topic, lag.partition)));
         }
     }
+
     let (reached_us, partition) = silent_partitions.into_iter().min()?;
 
     let behind_ms = u64::try_from(newest_us.saturating_sub(reached_us) / 1000).ok()?;
@@ -297,6 +302,7 @@ impl Observer {
                 verdict.is_undecided = true;
             }
         }
+
         verdict
     }
 }

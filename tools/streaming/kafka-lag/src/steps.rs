@@ -50,8 +50,10 @@ pub(crate) fn readers<'a>(pipeline: &'a Pipeline, only_step: Option<&str>) -> Ve
             _ if step.is_spark() => groups.push(format!("{group}.spark")),
             _ => groups.push(group),
         }
+
         readers.push(Reader { step, groups, rejects_group });
     }
+
     readers
 }
 
@@ -83,12 +85,14 @@ pub(crate) fn query(pipeline: &Pipeline, only_step: Option<&str>) -> cli::Result
                 query.optional_groups.push(group.clone());
             }
         }
+
         query.reporting_groups.extend(reader.rejects_group.clone());
 
         if only_step.is_none() && matches!(reader.step.kind, StepKind::Windows(_) | StepKind::Sink(_)) {
             query.fresh_topics.extend(inputs().filter(|topic| !is_result(pipeline, topic)));
         }
     }
+
     Ok(query)
 }
 

@@ -26,6 +26,7 @@ impl BatchMarker {
             Consumer::assigned(&job.connection, Some(&group), Isolation::Committed, &BTreeMap::new());
         let next_batch = i64::try_from(batch.number).unwrap_or(i64::MAX).saturating_add(1);
         let identity = job.connection.cluster().and_then(|cluster| cluster.topic_identity(topic));
+
         Ok(Self {
             identity: identity.map_err(map_kafka_error(ERROR_CONTEXT))?,
             consumer: consumer.map_err(map_kafka_error(ERROR_CONTEXT))?,

@@ -29,6 +29,7 @@ pub(crate) fn parse_line(format: LineFormat, line: &[u8]) -> Result<ProducerReco
         }
         error @ message::DecodeError::InvalidJson(_) => InvalidMessage::new(error.to_string()),
     })?;
+
     Ok(ProducerRecord {
         partition: message.partition,
         time_ms: message.time_ms,

@@ -93,6 +93,7 @@ impl Job {
                     format!("no source named {step}; there are: {}", names.join(", ")),
                 )
             })?;
+
             if source.engine == pipeline::SourceEngine::Nifi {
                 return Err(Error::invalid(
                     format!("reading {file}"),
@@ -100,25 +101,30 @@ impl Job {
                 )
                 .hint("use nifi-flow run"));
             }
+
             from = Endpoint::Pipe;
             to = Endpoint::Topic(source.to.clone());
             is_raw = true;
             key_paths = document.topics.get(&source.to).map_or_default(|topic| topic.key.clone());
         }
+
         if from == Endpoint::Pipe && to == Endpoint::Pipe {
             return Err(Error::invalid(context, "neither side is a topic")
                 .hint("use --from topic:NAME or --to topic:NAME"));
         }
+
         check_conflicts(args, &from, &to, &key_paths)?;
         let mut field_selector = ndjson::FieldSelector::new();
         for path in &key_paths {
             field_selector.select(path).invalid(context)?;
         }
+
         let format = match (is_raw, args.kcat) {
             (true, _) => LineFormat::Raw,
             (_, true) => LineFormat::Kcat,
             _ => LineFormat::Envelope,
         };
+
         let kafka = document.and_then(|document| document.kafka.as_ref());
         let document_partitioner = to.topic_in(document).and_then(kafka_options::partitioner);
         let mut connection = args.brokers.connection(kafka)?;
@@ -129,6 +135,7 @@ impl Job {
             let timeout_ms = if from == Endpoint::Pipe { "900000" } else { "15000" };
             connection = connection.set_default("transaction.timeout.ms", timeout_ms).context(context)?;
         }
+
         Ok(Self {
             connection,
             from,
@@ -197,6 +204,7 @@ fn check_conflicts(args: &Args, from: &Endpoint, to: &Endpoint, key_paths: &[Str
     if let Some((_, reason)) = conflicts.iter().find(|(applies, _)| *applies) {
         return Err(Error::invalid("reading arguments", reason));
     }
+
     Ok(())
 }
 

@@ -261,16 +261,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         .context("catching signals")?;
     let stop = Arc::new(stop);
     job.codec = codec::Codec::open(args, document.as_ref(), &job.to, &stop)?;
+
     let state = args.state.as_deref().map(State::open).transpose()?;
     if let (Some(state), job::Endpoint::Topic(topic)) = (&state, &job.from) {
         state.require_topic(topic)?;
     }
+
     let into_spool = match &state {
         Some(state) => args.into.open(&state.path, &state.lock, &state.checkpoint, &stop)?,
         None => None,
     };
     let stop_signal = Arc::clone(&stop);
     job.connection = job.connection.with_stop_check(move || stop_signal.is_requested());
+
     let mut progress = progress::Progress::default();
     let run_result = match &job.from {
         job::Endpoint::Pipe => stdin::relay(&job, &stop, &mut progress),
@@ -281,6 +284,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             relay_result.and(delivery_result)
         }
     };
+
     progress.log_summary();
     let metrics_written = args.metrics.write_families(&progress.metrics());
     match run_result {

@@ -43,6 +43,7 @@ pub(crate) fn map_kafka_error(context: impl Into<String>) -> impl FnOnce(kafka::
             ),
             _ => error.hint(),
         };
+
         let cli_error = match error.kind() {
             FaultKind::Invalid => cli::Error::invalid(context, reason),
             FaultKind::Unavailable => cli::Error::unavailable(context, reason),
@@ -77,6 +78,7 @@ impl Progress {
         } else {
             cli::verbose(summary);
         }
+
         for (direction, ranges) in [("from", &self.consumed_ranges), ("to", &self.produced_ranges)] {
             for (partition, range) in ranges {
                 let OffsetRange { first, last, count } = range;
@@ -96,6 +98,7 @@ impl Progress {
             let values = ranges.iter().map(|(partition, range)| (labels(partition), range.last as f64));
             MetricFamily { name, help, values: values.collect() }
         };
+
         vec![
             counter_metric("kafka_relay_in_total", "messages read", self.read_count),
             counter_metric("kafka_relay_out_total", "messages written", self.written_count),
@@ -149,6 +152,7 @@ impl RateLimiter {
         let target_elapsed = Duration::from_secs(self.used_allowance / rate.per_second)
             + Duration::from_nanos(u64::try_from(nanos).unwrap_or_default());
         let time_ahead = target_elapsed.saturating_sub(elapsed);
+
         // Reset after an idle period, so that unused allowance does not cause a burst.
         if elapsed > target_elapsed + Duration::from_secs(1) {
             self.started_at = Instant::now();
@@ -171,6 +175,7 @@ mod tests {
         assert_eq!(limiter.used_allowance, 50);
         assert_eq!(limiter.time_ahead(rate, Duration::from_secs(3)), None);
         assert_eq!(limiter.used_allowance, 0);
+
         let rate = Rate { per_second: 100 << 30, counts_bytes: true };
         let mut limiter =
             RateLimiter { rate: Some(rate), started_at: Instant::now(), used_allowance: 50 << 30 };

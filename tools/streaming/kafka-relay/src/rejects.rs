@@ -61,6 +61,7 @@ impl Rejects {
                 let mut headers: Vec<(&[u8], Option<&[u8]>)> = Vec::new();
                 headers.extend(message.iter().flat_map(|message| message.headers()));
                 headers.extend([(&b"error"[..], Some(error.as_bytes())), (b"line", Some(line.as_bytes()))]);
+
                 target.send_rejected(&OutgoingMessage {
                     topic: name,
                     key: message.and_then(|message| message.key()),

@@ -27,6 +27,7 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
     } else {
         job.row_input.open_text(&cli::Input::Stdin, stop)?
     };
+
     let mut target = Target::open(job, topic)?;
     let batch = BatchId::current()?.filter(|_| job.txn_id.is_some());
     let marker = batch.map(|batch| BatchMarker::open(job, topic, &batch)).transpose()?;
@@ -34,6 +35,7 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
         cli::verbose(format!("topic {topic} has this batch"));
         return Ok(());
     }
+
     target.begin()?;
     let mut rejects = Rejects::open(job.reject.as_ref())?;
     let rate_limiter = RateLimiter::new(job.rate);
@@ -48,6 +50,7 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
         progress,
     }
     .relay_all(rows);
+
     // Flush the rejects first, so that they are stored by the time the commit is visible.
     let flush_result = rejects.flush().map_err(RelayError::from);
     let commit_result = finish(job, &mut target, marker.as_ref(), relay_result.and(flush_result));
@@ -57,6 +60,7 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
         progress.read_count = 0;
         progress.rejected_count = 0;
     }
+
     // Do not count messages that were neither delivered nor rejected: the error reports their loss.
     progress.added_count = target.take_added_count().min(progress.written_count);
     progress.read_count =
@@ -77,6 +81,7 @@ fn referenced_fields(job: &Job, format: LineFormat) -> FieldNameChecker {
             LineFormat::Kcat => Ok(()),
         };
     }
+
     name_checker
 }
 
@@ -139,6 +144,7 @@ impl LineRelay<'_> {
         if self.is_converted {
             self.format = LineFormat::Raw;
         }
+
         // JSON escapes can make a line up to six times as long as its message.
         let is_verbatim = self.format == LineFormat::Raw && !self.job.codec.encodes_values();
         let max_line_bytes = self.job.max_message_bytes.saturating_mul(if is_verbatim { 1 } else { 6 });
@@ -155,6 +161,7 @@ impl LineRelay<'_> {
                     }
                 }
             }
+
             // Check before blocking, so that a slow writer learns of a failed delivery by its next line, not
             // at the end of the input.
             self.target.check_deliveries()?;
@@ -162,6 +169,7 @@ impl LineRelay<'_> {
                 break;
             }
         }
+
         if let Some(line) = lines.unterminated_line() {
             self.relay_line(&line)?;
         }
@@ -176,6 +184,7 @@ impl LineRelay<'_> {
         if !keeps_blank_lines && line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
+
         let invalid_row = if self.is_converted { InvalidRow::from_line(line.bytes) } else { None };
         let invalid_message = if let Some(row) = invalid_row {
             Some(InvalidMessage::new(row.reason))
@@ -187,6 +196,7 @@ impl LineRelay<'_> {
                 Err(invalid_message) => Some(invalid_message),
             }
         };
+
         if let Some(invalid_message) = invalid_message {
             let row = invalid_row.map_or(line.bytes, |row| row.text);
             let rejection = Rejection {
@@ -199,6 +209,7 @@ impl LineRelay<'_> {
             self.rejects.write("reading standard input line", &rejection, Some(self.target))?;
             self.progress.rejected_count += 1;
         }
+
         self.progress.read_count += 1;
         Ok(())
     }

@@ -58,9 +58,11 @@ impl Target {
         if let Some(RejectTarget::Topic(name)) = &job.reject {
             producer.partition_count(name).map_err(map_kafka_error(format!("writing topic {name}")))?;
         }
+
         if txn_id.is_some() {
             producer.init_transactions().map_err(map_kafka_error(&context))?;
         }
+
         let settings = Settings {
             key_paths: job.key_paths.clone(),
             source_key: job.source_key.clone(),
@@ -70,6 +72,7 @@ impl Target {
             max_message_bytes: job.max_message_bytes,
             has_own_keys: job.format != LineFormat::Raw,
         };
+
         let preparer = RecordPreparer::new(&settings, partition_count);
         let may_move_keys = partition_count > 1 && matches!(job.partitioning, Some(Partitioning::Key(_)));
         Ok(Self {
@@ -103,6 +106,7 @@ impl Target {
         if let Some(check) = self.partitioner_check.take_if(|_| record.key.is_some()) {
             check.run(&self.topic, &self.context)?;
         }
+
         self.begin()?;
         match delivery {
             Delivery::Single => self.produce(&record)?,
@@ -122,6 +126,7 @@ impl Target {
                 }
             }
         }
+
         Ok(None)
     }
 

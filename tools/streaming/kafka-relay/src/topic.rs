@@ -58,6 +58,7 @@ pub(crate) fn relay(
             Some(cluster.offsets_for_time(&partition_ids, time_ms).map_err(map_kafka_error(&context))?)
         }
     };
+
     let target = match &job.to {
         Endpoint::Pipe => None,
         Endpoint::Topic(name) => Some(Target::open(job, name)?),
@@ -94,14 +95,17 @@ pub(crate) fn relay(
         group_check: Interval::new(GROUP_CHECK_INTERVAL),
         discovery: Interval::new(DISCOVERY_INTERVAL),
     };
+
     if job.group.is_none() {
         relay.assign(&partition_ids)?;
     }
+
     let relay_result = relay.run_until_replaced();
     let relay_result = relay.finish(relay_result);
     if let Some(target) = &relay.target {
         relay.progress.produced_ranges = target.delivered();
     }
+
     relay.rejects.flush()?;
     if relay_result.is_ok() && relay.partitions.iter().any(Partition::is_assigned) && job.group.is_some() {
         relay.consumer.leave();
@@ -187,10 +191,12 @@ impl Relay<'_, '_> {
             if self.has_reached_end()? || self.output.is_closed() {
                 return Ok(());
             }
+
             self.check_interrupted()?;
             if self.is_commit_due() {
                 self.commit()?;
             }
+
             if self.discovery.tick() {
                 self.require_same_topic()?;
                 // The closing write reports a failure.
@@ -199,6 +205,7 @@ impl Relay<'_, '_> {
                     self.assign_new_partitions()?;
                 }
             }
+
             if let Some(delay) = self.rate_limiter.delay() {
                 self.stop.sleep(delay);
                 self.last_activity_at = Instant::now();
@@ -285,6 +292,7 @@ impl Relay<'_, '_> {
             }
             Err(_) => {}
         }
+
         self.last_activity_at = Instant::now();
         Ok(())
     }
@@ -302,6 +310,7 @@ impl Relay<'_, '_> {
         if self.has_reached_count() {
             return Ok(true);
         }
+
         let is_unfinished = |partition: &Partition| {
             partition.end_offset.is_none() || partition.is_assigned() && !partition.is_done()
         };
@@ -311,11 +320,14 @@ impl Relay<'_, '_> {
         if self.partitions.iter().all(Partition::is_assigned) {
             return Ok(true);
         }
+
         if !self.group_check.tick() {
             return Ok(false);
         }
+
         let unassigned_ids: Vec<_> =
             self.unassigned_partitions().map(|partition| partition.id.clone()).collect();
+
         // The other members may be waiting for this consumer's offsets as well.
         self.commit()?;
         // Waiting is safe: if a member has left, the group reassigns its partitions.

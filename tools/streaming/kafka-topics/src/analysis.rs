@@ -94,6 +94,7 @@ impl<'a> Analyst<'a> {
                 ..Report::default()
             });
         }
+
         let Some(spark_submit) = self.spark_submit.clone() else {
             let gap = "there is neither spark-submit on the PATH, nor SPARK_SUBMIT".to_owned();
             return Ok(Report { gap: Some(gap), ..Report::default() });
@@ -128,6 +129,7 @@ impl<'a> Analyst<'a> {
                 Err(error) => gap = Some(format!("only its syntax is checked: {error}")),
             }
         }
+
         Ok(Report { gap, ..self.run_job(query, &json!(tables), &spark_submit)? })
     }
 
@@ -178,6 +180,7 @@ impl<'a> Analyst<'a> {
         let directory = tempfile::tempdir().context(context)?;
         let [document_path, job_path, tables_path] =
             ["pipeline.json", "job.py", "tables.json"].map(|name| directory.path().join(name));
+
         // The job connects to nothing, so it needs no platform document.
         let mut document = json!(self.pipeline);
         document["kafka"]["brokers"] = json!(["localhost:9092"]);
@@ -188,6 +191,7 @@ impl<'a> Analyst<'a> {
             .args(["--step", &query.name, "--pipeline"])
             .arg(&document_path))?;
         std::fs::write(&job_path, job).context(context)?;
+
         let mut submit = Command::new(spark_submit);
         submit
             .args(["--master", "local[1]", "--deploy-mode", "client", "--conf", "spark.ui.enabled=false"])

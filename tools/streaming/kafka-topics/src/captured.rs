@@ -43,6 +43,7 @@ impl Captured {
             };
             steps.insert(capture.name.clone(), step);
         }
+
         Ok(Self(steps))
     }
 

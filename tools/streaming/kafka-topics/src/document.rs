@@ -134,12 +134,14 @@ impl<'a> DocumentPlan<'a> {
                 admin,
                 access,
             };
+
             remover.remove(&self.left_overs[index])?;
 
             let removed = self.left_overs.remove(index);
             if let LeftOver::Recorded(removed) = &removed {
                 self.desired.remains.retain(|it| it != removed);
             }
+
             out.emit(&Change {
                 target: removed.target(),
                 path: None,
@@ -149,6 +151,7 @@ impl<'a> DocumentPlan<'a> {
                 diff: removed.to_finding(self.path).current.map(|text| format!("-{text}\n")),
             })?;
         }
+
         if !self.left_overs.iter().any(|left_over| matches!(left_over, LeftOver::Step(_))) {
             self.desired.remains.retain(|it| !matches!(it, Remains::Database { .. }));
         }

@@ -44,6 +44,7 @@ pub(crate) fn compare(old: &Pipeline, new: &Pipeline, captured: &Captured) -> Ve
                     .with_current(format!("it was {}", before.name)),
             );
         }
+
         let has_new_database = old.databases.get(&before.from).map(|it| &it.url)
             != new.databases.get(&capture.from).map(|it| &it.url);
         findings.extend(compare_capture(before, step, has_new_database));
@@ -63,6 +64,7 @@ pub(crate) fn compare(old: &Pipeline, new: &Pipeline, captured: &Captured) -> Ve
             None,
         ));
     }
+
     for (before, query) in renamed_queries(old, new) {
         findings.push(
             CONTINUED.finding(&query.name, Status::Pass).with_current(format!("it was {}", before.name)),
@@ -119,6 +121,7 @@ fn compare_capture(before: &Capture, step: &CapturedStep, has_new_database: bool
             );
         }
     }
+
     findings
 }
 
@@ -177,6 +180,7 @@ pub(crate) fn renamed_queries<'a>(old: &'a Pipeline, new: &'a Pipeline) -> Vec<(
             pairs.push((before, query));
         }
     }
+
     pairs
 }
 

@@ -64,6 +64,7 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
             step.to.clone(),
         )
     });
+
     let windows = pipeline.windows.iter().map(|step| {
         (
             &step.name,
@@ -72,6 +73,7 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
             pipeline.state_topic(step),
         )
     });
+
     let mut comparison = Comparison { desired: recorded.clone(), ..Comparison::default() };
     for (name, engine, topic, native_topic) in sources.chain(windows) {
         let old = comparison
@@ -81,6 +83,7 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
             // A source that NiFi runs gets a new name to be read again.
             .or_else(|| recorded.steps.values().find(|old| engine == "nifi" && old.topic == *topic).cloned())
             .unwrap_or(StepEngine { engine: NATIVE.to_owned(), topic: native_topic });
+
         if engine != NATIVE {
             comparison
                 .desired
@@ -90,6 +93,7 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
         if old.engine == engine {
             continue;
         }
+
         if was_written(cluster, &old.topic).context(format!("reading topic {}", old.topic))? {
             let mut finding = CHANGE_RULE.pass_if(name, false);
             finding.current(format!("{}, with messages in {}", old.engine, old.topic)).want(engine);
@@ -101,11 +105,13 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
                 .push(RECORD_RULE.finding(name, if engine == "spark" { Status::Warn } else { Status::Fail }));
         }
     }
+
     (comparison.edits, comparison.desired.windows) =
         crate::windows::compare(pipeline, &recorded.windows, cluster)?;
     let (edits, queries) = crate::queries::compare(pipeline, &recorded.queries, cluster)?;
     comparison.edits.extend(edits);
     comparison.desired.queries = queries;
+
     // A query cannot continue a window either, nor the reverse.
     let as_queries =
         pipeline.queries.iter().map(|step| (&step.name, &step.to, &recorded.windows, ["window", "query"]));
@@ -120,6 +126,7 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
             comparison.refusals.push(finding);
         }
     }
+
     Ok(comparison)
 }
 

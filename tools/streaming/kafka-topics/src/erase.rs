@@ -101,9 +101,11 @@ impl Erasure<'_> {
                 }
             }
         }
+
         for query in &self.scope.lookups {
             findings.push(self.judge_state(query));
         }
+
         findings.extend(self.search_own_topics()?);
         findings.dedup();
         Ok(findings)
@@ -114,10 +116,12 @@ impl Erasure<'_> {
         let table = &self.scope.places[0];
         let mut watch = RowWatch::new(table, &self.logs)?;
         watch.read(&self.logs)?;
+
         // The delete itself may have the row's values, so it must be in the messages that go.
         if watch.presence() != Presence::Absent {
             self.take_snapshot(&mut watch)?;
         }
+
         self.require_absence(&watch)?;
         self.wait_for_readers()?;
 
@@ -126,11 +130,13 @@ impl Erasure<'_> {
         let cuts = self.logs.roll(&[&emptied[..], &compacted[..]].concat())?;
         self.take_snapshot(&mut watch)?;
         self.require_absence(&watch)?;
+
         for place in &self.scope.places {
             if let Some(query) = place.query {
                 self.ask(query, &Task::Republish)?;
             }
         }
+
         self.wait_for_readers()?;
 
         self.wait_for_other_consumers(&cuts)?;
@@ -185,6 +191,7 @@ impl Erasure<'_> {
                 })?;
             }
         }
+
         Ok(())
     }
 
@@ -219,6 +226,7 @@ impl Erasure<'_> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -246,6 +254,7 @@ impl Erasure<'_> {
                     .hint("kafka-lag names a step that does not run; then repeat this command"));
             }
         }
+
         Ok(())
     }
 
@@ -268,6 +277,7 @@ impl Erasure<'_> {
             };
             findings.push(finding);
         }
+
         Ok(findings)
     }
 
@@ -313,6 +323,7 @@ impl Erasure<'_> {
                 "no message has the key; the brokers delete the files of earlier ones within minutes";
             return Ok(ERASED.finding(&target, Status::Pass).with_current(current));
         }
+
         let mut finding = ERASED.finding(&target, Status::Fail);
         finding.current(format!(
             "{count} messages have the key; {}",
@@ -334,6 +345,7 @@ impl Erasure<'_> {
             finding.fix("give it a new name and a new topic, once its input has expired; then remove what is left over");
             return finding;
         }
+
         if self.scope.obstacle.is_some() {
             return ERASED.unknown(&target, "it keeps the row unless its input has had the delete");
         }

@@ -54,6 +54,7 @@ pub(crate) fn compare(
             }
         }
     }
+
     findings
 }
 
@@ -81,6 +82,7 @@ fn compare_layout(name: &str, spec: &TopicSpec, current: &TopicState) -> Vec<Fin
             .fix("set the current number: Kafka cannot remove partitions")
             .finding(name, Status::Fail),
     };
+
     let replicas = if current.spec.replicas == spec.replicas {
         REPLICAS.finding(name, Status::Pass)
     } else {
@@ -115,5 +117,6 @@ fn compare_settings(pipeline: &Pipeline, name: &str, spec: &TopicSpec, current: 
         finding.current = current_value.map(|current_value| format!("{setting}: {current_value}"));
         findings.push(finding.with_expected(format!("{setting}: {value}")));
     }
+
     findings
 }

@@ -78,6 +78,7 @@ impl Ledger {
             Err(kafka::Error::NoSuchTopic(_)) => return Ok(Self::default()),
             other => drop(other.context(&context)?),
         }
+
         let partition = TopicPartition::new(LEDGER_TOPIC, 0);
         let start_offset =
             cluster.start_offsets(std::slice::from_ref(&partition)).context(&context)?[&partition];
@@ -86,10 +87,12 @@ impl Ledger {
         if start_offset == end_offset {
             return Ok(ledger);
         }
+
         let start_offsets = BTreeMap::from([(partition, start_offset)]);
         let consumer =
             Consumer::assigned(connection, None, Isolation::Committed, &start_offsets).context(&context)?;
         let deadline = Instant::now() + connection.request_timeout();
+
         loop {
             match consumer.poll(Duration::from_millis(500)).context(&context)? {
                 Event::Message(message) => {
@@ -144,6 +147,7 @@ impl Ledger {
             }
             return Ok(());
         }
+
         let (entry_pipeline, topic) =
             key.split_once('/').map_or((key, None), |(entry_pipeline, topic)| (entry_pipeline, Some(topic)));
         if entry_pipeline != pipeline {
@@ -156,6 +160,7 @@ impl Ledger {
             }
             return Ok(());
         }
+
         match topic {
             None => self.last_apply = parse_entry(value)?,
             Some(topic) => {
@@ -203,12 +208,14 @@ impl<'a> Writer<'a> {
                 replicas: kafka::default_replicas(broker_count),
                 config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             });
+
             match create_result {
                 // Another run has just created the topic.
                 Err(kafka::Error::TopicExists(_)) => {}
                 other => other.context(&context)?,
             }
         }
+
         let producer = Producer::open(connection, Partitioner::Murmur2, None, 1 << 20).context(context)?;
         Ok(Self { pipeline, producer })
     }
@@ -282,6 +289,7 @@ pub(crate) fn merge_journal(
             None => merged_changes.push(new_change),
         }
     }
+
     Journal { began_ms, done: false, changes: merged_changes, cluster_id: None }
 }
 
@@ -320,10 +328,12 @@ mod tests {
             vec![update("W", Some(2), 3), update("X", None, 1)],
             2,
         );
+
         assert_eq!(
             merged_journal.changes,
             [update("V", None, 1), update("W", Some(1), 3), update("X", None, 1)]
         );
+
         let finished_journal = Journal { done: true, ..interrupted_journal };
         assert_eq!(
             merge_journal(Some(finished_journal), vec![update("X", None, 1)], 2).changes,

@@ -159,6 +159,7 @@ fn names_of(
             topics,
         });
     }
+
     for (name, step) in &old_captured.0 {
         if new.capture(name).is_some_and(|capture| capture.prefix != step.capture.prefix) {
             names.push(Remains::Topics { step: name.clone(), topics: step.topics().into_iter().collect() });
@@ -177,6 +178,7 @@ fn names_of(
         let password = database.password.as_ref().map(ToString::to_string);
         names.push(Remains::Database { url: database.url.clone(), password });
     }
+
     Ok(names)
 }
 

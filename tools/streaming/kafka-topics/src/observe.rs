@@ -28,6 +28,7 @@ fn describe_topic(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result
     let topic = cluster.topic(name)?;
     let mut state = TopicState { id: admin.topic_id(name)?, ..TopicState::default() };
     state.spec.partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
+
     let min_replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
     state.spec.replicas = min_replicas.and_then(|count| u16::try_from(count).ok()).unwrap_or_default();
     for (name, setting) in admin.topic_config(name)? {
@@ -37,6 +38,7 @@ fn describe_topic(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result
         }
         state.effective_config.insert(name, value);
     }
+
     let partitions = topic.topic_partitions();
     let start_offsets = cluster.start_offsets(&partitions)?;
     let end_offsets = cluster.end_offsets(&partitions)?;
@@ -68,6 +70,7 @@ pub(crate) fn find_partitioner_changes(
             }
         }
     }
+
     Ok(())
 }
 
@@ -94,5 +97,6 @@ pub(crate) fn desired_topics(
         }
         desired_topics.insert(name, spec);
     }
+
     desired_topics
 }

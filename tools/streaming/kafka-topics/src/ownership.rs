@@ -77,11 +77,13 @@ pub(crate) fn find_conflict(
         let Some(after) = &change.after else {
             return Some((pipeline.clone(), format!("pipeline {pipeline} uses it")));
         };
+
         let is_foreign = |setting: &String| {
             !own_claim.is_creator
                 && (other_claim.config.contains(setting)
                     || other_claim.is_creator && !own_claim.config.contains(setting))
         };
+
         let partition_conflict = if other_claim.is_creator && after.partitions != before.partitions {
             Some("partitions".to_owned())
         } else {
@@ -118,6 +120,7 @@ mod tests {
             ("recreated", claim(Some("1"), &[])),
             ("gone", claim(None, &[])),
         ];
+
         let claims = claims.map(|(name, claim)| (name.to_owned(), claim)).into();
         let topics =
             [("old".to_owned(), topic("7", &["a"])), ("recreated".to_owned(), topic("2", &[]))].into();

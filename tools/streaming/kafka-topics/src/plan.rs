@@ -80,6 +80,7 @@ impl TopicChange {
             (Some(_), None) => Action::Delete,
             (Some(_), Some(_)) => Action::Update,
         };
+
         Change {
             target: self.topic.clone(),
             path: None,
@@ -184,6 +185,7 @@ pub(crate) fn plan(
             Some(current) => plan.update(topic, spec, current, claim, permissions),
         }
     }
+
     for (topic, claim) in &state.claims {
         let is_left_over = (claim.is_creator || !claim.config.is_empty()) && !desired.contains_key(topic);
         if !is_left_over {
@@ -198,6 +200,7 @@ pub(crate) fn plan(
             plan.update(topic, &spec_without_config, current_topic, Some(claim), permissions);
         }
     }
+
     plan.refuse_conflicts(state);
     plan
 }
@@ -232,6 +235,7 @@ impl Plan {
                 Some(FaultKind::Unavailable),
             );
         }
+
         let new_claim = Claim { is_creator: true, config: spec.config.keys().cloned().collect(), id: None };
         self.changes.push(TopicChange {
             topic: topic.to_owned(),
@@ -277,6 +281,7 @@ impl Plan {
         } else {
             new_spec.partitions = desired_spec.partitions;
         }
+
         if desired_spec.replicas != current_spec.replicas {
             self.refuse(
                 topic,
@@ -289,18 +294,21 @@ impl Plan {
                 Some(FaultKind::Invalid),
             );
         }
+
         if let Some(change @ PartitionerChange { current, desired }) = current_topic.partitioner_change {
             let reason = format!(
                 "its messages are partitioned by {current}, {desired} wanted: keys would move to other partitions"
             );
             self.refuse(topic, "partitioner_change", reason, change.fix(), Some(FaultKind::Invalid));
         }
+
         let mut managed_settings = claim.map_or_default(|claim| claim.config.clone());
         // Reset the settings that this pipeline set and the document no longer has.
         for removed_setting in managed_settings.iter().filter(|name| !desired_spec.config.contains_key(*name))
         {
             new_spec.config.remove(removed_setting);
         }
+
         managed_settings.retain(|name| desired_spec.config.contains_key(name));
         for (name, value) in &desired_spec.config {
             if !is_equivalent(current_topic.effective_config.get(name), Some(value)) {
@@ -308,6 +316,7 @@ impl Plan {
                 managed_settings.insert(name.clone());
             }
         }
+
         if new_spec != *current_spec {
             let is_creator = claim.is_some_and(|claim| claim.is_creator);
             self.changes.push(TopicChange {
@@ -334,6 +343,7 @@ impl Plan {
                 None,
             );
         }
+
         self.changes.push(TopicChange {
             topic: topic.to_owned(),
             before: Some(current.spec.clone()),
@@ -386,6 +396,7 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
             owned_before: applied_change.owned_after.clone(),
             owned_after: applied_change.owned_before.clone(),
         };
+
         let current_topic = topics.get(&applied_change.topic);
         match (&applied_change.before, &applied_change.after, current_topic) {
             // The change was never applied, or has already been reverted by other means.
@@ -439,6 +450,7 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
                     );
                     continue;
                 }
+
                 let mut restored_spec = current_topic.spec.clone();
                 for name in changed_settings.keys() {
                     match before.config.get(name) {
@@ -446,6 +458,7 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
                         None => drop(restored_spec.config.remove(name)),
                     }
                 }
+
                 if current_topic.spec.partitions > before.partitions && after.partitions > before.partitions {
                     plan.refuse(
                         &applied_change.topic,
@@ -458,16 +471,20 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
                         None,
                     );
                 }
+
                 if restored_spec == current_topic.spec {
                     continue;
                 }
+
                 inverse_change.before = Some(current_topic.spec.clone());
                 inverse_change.after = Some(restored_spec);
             }
             (Some(_), None, None) => {}
         }
+
         plan.changes.push(inverse_change);
     }
+
     plan
 }
 
@@ -506,12 +523,14 @@ mod tests {
         let first_plan = plan(&desired_topics, &cluster(&[]), Permissions::default());
         assert_eq!(first_plan.changes[0].after, Some(desired_topics["V"].clone()));
         assert!(first_plan.changes[0].owned_after.as_ref().is_some_and(|claim| claim.is_creator));
+
         let second_plan = plan(
             &desired_topics,
             &cluster(&[("V", topic_state(&desired_topics["V"], 0))]),
             Permissions::default(),
         );
         assert_eq!(second_plan, Plan::default());
+
         let too_few_brokers = ClusterState { broker_count: 2, ..cluster(&[]) };
         assert_eq!(
             refusal_codes(&plan(&desired_topics, &too_few_brokers, Permissions::default())),
@@ -528,6 +547,7 @@ mod tests {
             refusal_codes(&plan(&desired_topics, &state, Permissions::default())),
             ["partition_decrease", "partition_increase"]
         );
+
         let permissions = Permissions { partition_increase: true, ..Permissions::default() };
         let increase_plan = plan(&desired_topics, &state, permissions);
         assert_eq!(refusal_codes(&increase_plan), ["partition_decrease"]);
@@ -544,6 +564,7 @@ mod tests {
         )]);
         let claim = Claim { is_creator: false, config: BTreeSet::from(["old".to_owned()]), id: None };
         state.claims = topics(&[("V", claim)]);
+
         let plan = plan(&desired_topics, &state, Permissions::default());
         let settings = plan.changes[0].changed_settings();
         assert_eq!(settings, topics(&[("retention.ms", Some("2".to_owned())), ("old", None)]));
@@ -557,9 +578,11 @@ mod tests {
         let state = cluster(&[("V", topic_state(&spec(1, 1, &normalized_config), 0))]);
         let empty_plan = plan(&desired_topics, &state, Permissions::default());
         assert_eq!(empty_plan, Plan::default());
+
         let pipeline = pipeline::parse("{version: 1, name: p, kafka: {}, topics: {V: {}}}").unwrap();
         let findings = crate::findings::compare(&pipeline, &desired_topics, &state, &empty_plan);
         assert!(findings.iter().all(|finding| finding.status == records::Status::Pass));
+
         let applied_change = TopicChange {
             topic: "V".to_owned(),
             before: Some(spec(1, 1, &[])),
@@ -578,6 +601,7 @@ mod tests {
             ("foreign", topic_state(&spec(1, 1, &[]), 0)),
             ("tuned", topic_state(&spec(1, 1, &[]), 0)),
         ]);
+
         let claim = Claim { is_creator: true, ..Claim::default() };
         state.claims = topics(&[
             ("mine", claim.clone()),
@@ -585,17 +609,20 @@ mod tests {
             ("gone", claim),
             ("tuned", Claim::default()),
         ]);
+
         let no_topics = BTreeMap::new();
         let default_plan = plan(&no_topics, &state, Permissions::default());
         assert_eq!(
             (default_plan.left_over_topics.as_slice(), default_plan.changes.len()),
             (["full".to_owned(), "mine".to_owned()].as_slice(), 0)
         );
+
         let prune_plan = plan(&no_topics, &state, Permissions { prune: true, ..Permissions::default() });
         assert_eq!(
             (prune_plan.changes[0].topic.as_str(), refusal_codes(&prune_plan)),
             ("mine", vec!["not_empty"])
         );
+
         let prune_messages_plan = plan(
             &no_topics,
             &state,
@@ -615,6 +642,7 @@ mod tests {
             owned_before: None,
             owned_after: Some(Claim::default()),
         };
+
         let creation = TopicChange { before: None, topic: "W".to_owned(), ..applied_change.clone() };
         let state = |config: &[(&str, &str)], messages| {
             topics(&[("V", topic_state(&spec(2, 1, config), 0)), ("W", topic_state(&new_spec, messages))])
@@ -623,6 +651,7 @@ mod tests {
         let plan = plan_undo(&changes, &state(&[("a", "2"), ("b", "3"), ("c", "4")], 0));
         assert_eq!(plan.changes[0].after, None);
         assert_eq!(plan.changes[1].after, Some(spec(2, 1, &[("a", "1"), ("c", "4")])));
+
         assert_eq!(refusal_codes(&plan), ["partition_decrease"]);
         let plan = plan_undo(&changes, &state(&[("a", "9"), ("b", "3")], 7));
         assert_eq!((plan.changes.len(), refusal_codes(&plan)), (0, vec!["not_empty", "changed_since"]));
@@ -636,12 +665,14 @@ mod tests {
         let mut state = cluster(&[("V", topic_state(&shared_spec, 0))]);
         state.other_claims =
             topics(&[("V", topics(&[("billing", Claim { is_creator: true, ..Claim::default() })]))]);
+
         let permissions = Permissions { partition_increase: true, ..Permissions::default() };
         assert_eq!(plan(&topics(&[("V", spec(1, 1, &[]))]), &state, permissions), Plan::default());
         assert_eq!(
             refusal_codes(&plan(&topics(&[("V", spec(2, 1, &[]))]), &state, permissions)),
             ["other_pipeline"]
         );
+
         let desired_topics = topics(&[("V", spec(1, 1, &[("retention.ms", "2")]))]);
         assert_eq!(refusal_codes(&plan(&desired_topics, &state, permissions)), ["other_pipeline"]);
         state.adopt(&desired_topics);

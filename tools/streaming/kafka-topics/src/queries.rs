@@ -43,6 +43,7 @@ pub(crate) fn compare(
         if !was_written(cluster, &old.topic).context(format!("reading topic {}", old.topic))? {
             continue;
         }
+
         let mut finding = CHANGE_RULE.finding(name, Status::Pass);
         if pipeline.graph().reads_tables(query) {
             "the edit takes effect for all results".clone_into(&mut finding.why);
@@ -54,9 +55,11 @@ pub(crate) fn compare(
         } else {
             "the edit takes effect for new rows".clone_into(&mut finding.why);
         }
+
         finding.current(old.differences(&new)).want(new.differences(old));
         findings.push(finding);
     }
+
     Ok((findings, desired))
 }
 
@@ -68,6 +71,7 @@ pub(crate) fn check_rebuild(pipeline: &Pipeline, query: &Query, cluster: &Cluste
     {
         return Err(Error::invalid(context, reason).hint("give it a new topic first"));
     }
+
     // The job waits for the next snapshot of a table, and the query before it writes all its results again.
     let needs_all = |input: &&pipeline::QueryInput| {
         let graph = pipeline.graph();
@@ -82,6 +86,7 @@ pub(crate) fn check_rebuild(pipeline: &Pipeline, query: &Query, cluster: &Cluste
                 .hint("give it a new name and a new topic, which keeps the old results; or apply --adopt continues the old state"));
         }
     }
+
     Ok(())
 }
 

@@ -54,6 +54,7 @@ impl Reconciler {
         let connection = args.brokers.connection(pipeline.kafka.as_ref())?;
         let cluster = connection.cluster_uncommitted().context("connecting")?;
         let admin = connection.admin().context("connecting")?;
+
         Ok(Self {
             pipeline,
             path: args.pipeline.to_string(),
@@ -147,11 +148,13 @@ impl Reconciler {
             }
             return out.emit_findings(engine_findings.filter(|finding| finding.target == step));
         }
+
         let document = self.plan_document(&ledger)?;
         let (desired_topics, state) = self.observe_with_partitioners(&ledger, &document)?;
         let plan = plan::plan(&desired_topics, &state, Permissions::default());
         let mut findings = findings::compare(&self.pipeline, &desired_topics, &state, &plan);
         findings.extend(replication::findings(&self.pipeline, &self.cluster, &state.topics)?);
+
         out.emit_findings(
             findings
                 .into_iter()
@@ -169,6 +172,7 @@ impl Reconciler {
         })?;
         queries::check_rebuild(&self.pipeline, query, &self.cluster)?;
         queries::request(&self.pipeline, query, &self.connection, &Task::Rebuild)?;
+
         let mut engines = self.read_ledger()?.engines;
         engines.queries.extend(queries::definitions(&self.pipeline).remove_entry(step));
         self.open_writer()?.write_engines(&engines)?;
@@ -188,10 +192,12 @@ impl Reconciler {
         if permissions.adopt {
             state.adopt(&desired_topics);
         }
+
         let plan = plan::plan(&desired_topics, &state, permissions);
         for change in plan.changes.iter() {
             out.emit(&change.to_record())?;
         }
+
         report_refusals("planning", &plan.refusals, out)?;
         out.emit_findings(left_over_findings(&plan, permissions))?;
         let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
@@ -207,6 +213,7 @@ impl Reconciler {
             failures.extend(engines.unrecorded);
             failures.extend(document.unrecorded());
         }
+
         let is_current = out.emit_findings(failures)? == Answer::Yes;
         Ok(Answer::from(plan.changes.is_empty() && plan.refusals.is_empty() && is_current))
     }
@@ -222,6 +229,7 @@ impl Reconciler {
                 findings.push(analyst.finding(query)?);
             }
         }
+
         Ok(findings)
     }
 
@@ -236,6 +244,7 @@ impl Reconciler {
         let ledger = self.read_ledger()?;
         let mut document = self.plan_document(&ledger)?;
         document.check_targets(targets)?;
+
         let mut recorded = ledger.applied.clone();
         if self.apply_topics(ledger, &document, permissions, out)? == Answer::No {
             return Ok(Answer::No);
@@ -272,6 +281,7 @@ impl Reconciler {
         } else {
             out.emit_findings(&engines.edits)?;
         }
+
         let engine_answer = if permissions.adopt {
             Answer::Yes
         } else {
@@ -280,6 +290,7 @@ impl Reconciler {
         if report_refusals("applying", &plan.refusals, out)? == Answer::No || engine_answer == Answer::No {
             return Ok(Answer::No);
         }
+
         out.emit_findings(replication::findings(&self.pipeline, &self.cluster, &state.topics)?)?;
         for query in self
             .pipeline
@@ -289,20 +300,24 @@ impl Reconciler {
         {
             queries::request(&self.pipeline, query, &self.connection, &Task::Adopt)?;
         }
+
         if engines.desired != ledger.engines {
             self.open_writer()?.write_engines(&engines.desired)?;
         }
+
         // Another pipeline must not prune a topic that this one uses.
         for (name, others) in &state.other_claims {
             if desired_topics.contains_key(name) && !others.is_empty() {
                 state.claims.entry(name.clone()).or_default().id.clone_from(&state.topics[name].id);
             }
         }
+
         let unfinished_apply = ledger.last_apply.clone().filter(|last| !last.done);
         if state.claims != ledger.stored_claims || !adopted_claims.is_empty() {
             self.open_writer()?.write_claims(&ledger.stored_claims, &state.claims, &adopted_claims)?;
             ledger = self.read_ledger()?;
         }
+
         if !plan.changes.is_empty() || unfinished_apply.is_some() {
             let writer = self.open_writer()?;
             let cluster_id = self.admin.cluster_id();
@@ -311,6 +326,7 @@ impl Reconciler {
             journal.cluster_id = cluster_id;
             writer.write_journal(Some(&journal))?;
             self.execute(&plan.changes, out)?;
+
             let mut claims = state.claims;
             ownership::add_pending(&mut claims, &plan.changes);
             let (observed_state, ineffective_findings) =
@@ -320,10 +336,12 @@ impl Reconciler {
             if !ineffective_findings.is_empty() {
                 return out.emit_findings(ineffective_findings);
             }
+
             writer.write_claims(&ledger.stored_claims, &observed_state.claims, &[])?;
             journal.finish(&observed_state.topics);
             writer.write_journal(Some(&journal))?;
         }
+
         out.emit_findings(left_over_findings(&plan, permissions))
     }
 
@@ -339,8 +357,10 @@ impl Reconciler {
             StepReporter::new(out).failed("undo", "other-target")?;
             return Ok(Answer::No);
         }
+
         let mut claims = ledger.claims();
         let (_, state) = self.observe(&ledger, &claims)?;
+
         // A topic that was deleted and created again is not the one that the apply changed.
         // The journal counts too, because a later apply without changes drops the claim on such a topic.
         let is_recreated = |change: &TopicChange| {
@@ -351,6 +371,7 @@ impl Reconciler {
             last_apply.changes.iter().cloned().partition(is_recreated);
         let mut plan = plan::plan_undo(&changes, &state.topics);
         plan.refuse_conflicts(&state);
+
         for change in recreated_changes {
             plan.refuse(
                 &change.topic,
@@ -360,6 +381,7 @@ impl Reconciler {
                 None,
             );
         }
+
         let writer = self.open_writer()?;
         // `retain_valid` drops the claims on reverted changes, so first add the claims on restored topics and
         // settings.
@@ -372,6 +394,7 @@ impl Reconciler {
                 }
             }
         }
+
         writer.write_claims(&ledger.stored_claims, &claims, &[])?;
         self.execute(&plan.changes, out)?;
         let is_reverted = |topic: &String| plan.changes.iter().any(|change| change.topic == *topic);
@@ -382,10 +405,12 @@ impl Reconciler {
                 .filter(|change| is_reverted(&change.topic))
                 .collect()
         })?;
+
         let answer = report_refusals("undoing", &plan.refusals, out)?;
         if !ineffective_findings.is_empty() {
             return out.emit_findings(ineffective_findings);
         }
+
         // A value that the apply had overwritten belongs to its author again.
         for change in &plan.changes {
             if let Some(claim) = observed_state.claims.get_mut(&change.topic) {
@@ -394,6 +419,7 @@ impl Reconciler {
                     .retain(|name| change.owned_after.as_ref().is_some_and(|old| old.config.contains(name)));
             }
         }
+
         writer.write_claims(&claims, &observed_state.claims, &[])?;
         writer.write_journal(None)?;
         Ok(answer)
@@ -415,6 +441,7 @@ impl Reconciler {
         if self.deadline.is_some_and(|deadline| Instant::now() > deadline) {
             return Err(Error::unavailable(context, "deadline: --timeout reached"));
         }
+
         match (&change.before, &change.after) {
             (None, Some(spec)) => {
                 let new_topic = NewTopic {
@@ -461,6 +488,7 @@ fn report_refusals(context: &str, refusals: &[Refusal], out: &mut Out) -> cli::R
             )?;
         }
     }
+
     let count_refusals = |kind| refusals.iter().filter(|refusal| refusal.kind == Some(kind)).count();
     match (count_refusals(FaultKind::Invalid), count_refusals(FaultKind::Unavailable)) {
         (0, count @ 1..) => Err(Error::unavailable(

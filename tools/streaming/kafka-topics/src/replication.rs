@@ -43,6 +43,7 @@ pub(crate) fn findings(
         ));
         findings.push(finding.with_current(current.spec.replicas).with_expected(replicas));
     }
+
     Ok(findings)
 }
 
@@ -60,6 +61,7 @@ fn reassignment(topic: &kafka::Topic, broker_ids: &[i32], replica_count: usize) 
         }
         partitions.push(json!({"topic": topic.name, "partition": partition.id, "replicas": replicas}));
     }
+
     json!({"version": 1, "partitions": partitions})
 }
 

@@ -45,6 +45,7 @@ impl Definition {
             ("dedupe", json!(step.dedupe)),
             ("join", json!(step.join)),
         ];
+
         if step.engine == Engine::Native {
             settings.extend([
                 ("from", json!(step.from)),
@@ -53,6 +54,7 @@ impl Definition {
                 ("emit", json!(step.emit)),
             ]);
         }
+
         Self {
             topic: step.to.clone(),
             settings: settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect(),
@@ -92,6 +94,7 @@ pub(crate) fn compare(
                 _ if is_predecessor => (MIX_RULE, old.topic.clone()),
                 _ => continue,
             };
+
             let differences = old.differences(new);
             if !differences.is_empty()
                 && was_written(cluster, &evidence).context(format!("reading topic {evidence}"))?
@@ -103,5 +106,6 @@ pub(crate) fn compare(
             }
         }
     }
+
     Ok((findings, desired))
 }

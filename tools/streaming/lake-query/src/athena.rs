@@ -70,9 +70,11 @@ impl<'a> AthenaClient<'a> {
             }
             return Err(error);
         }
+
         let mut request = json!({"QueryExecutionId": query_id, "MaxResults": 1000});
         let mut row = Row::default();
         let mut column_types = None::<Vec<_>>;
+
         loop {
             let ResultPage { result_set, next_token } = self.call("GetQueryResults", &request)?;
             let mut rows = result_set
@@ -92,6 +94,7 @@ impl<'a> AthenaClient<'a> {
                 });
                 writer.set_columns(deduplicate_names(columns.iter().map(result_column).collect()))?;
             }
+
             for cells in rows {
                 row.clear();
                 for (cell, column_type) in cells.zip(column_types.iter().flatten()) {
@@ -101,6 +104,7 @@ impl<'a> AthenaClient<'a> {
                     return Ok(());
                 }
             }
+
             let Some(next_token) = next_token else { return Ok(()) };
             request["NextToken"] = next_token.into();
         }
@@ -115,12 +119,14 @@ impl<'a> AthenaClient<'a> {
         if let Some(workgroup) = &options.workgroup {
             body["WorkGroup"] = json!(workgroup);
         }
+
         if let Some(output) = &options.output {
             body["ResultConfiguration"] = json!({"OutputLocation": output});
         }
         if !parameters.is_empty() {
             body["ExecutionParameters"] = json!(parameters);
         }
+
         // A signal does not interrupt this request: the query ID in its response is needed to cancel the
         // query.
         let response = self.call_with_retries(&self.service, "StartQueryExecution", &body)?;
@@ -145,6 +151,7 @@ impl<'a> AthenaClient<'a> {
                 "QUEUED" | "RUNNING" => {}
                 _ => return Err(query_error(&status)),
             }
+
             if self.stop.sleep(poll_interval) {
                 return Err(Error::unavailable(ATHENA_CONTEXT, self.stop.reason()));
             }
@@ -272,6 +279,7 @@ fn write_value(text: &str, column_type: &str, out: &mut String) -> CellKind {
             None => push_value(text, CellKind::Text, out),
         };
     }
+
     let is_raw_json =
         column_type == "boolean" || column_type == "json" || NUMERIC_TYPES.contains(&column_type);
     match serde_json::from_str::<&serde_json::value::RawValue>(text) {
@@ -331,6 +339,7 @@ mod tests {
                 .with_deadline(Some(started_at + Duration::from_millis(50)))
                 .unwrap(),
         );
+
         let client = AthenaClient::new(aws_connection, &stop).unwrap();
         for _ in 0..2 {
             let error = client.call::<Value>("GetQueryResults", &json!({})).unwrap_err();

@@ -55,6 +55,7 @@ impl TableSelection {
             )
             .hint("Athena finds the tables that lake-sink --catalog glue writes"));
         };
+
         let has_several_topics = topics.len() > 1;
         if let Some(requested) = &self.table {
             let table_names: Vec<_> = topics.iter().map(Topic::table_name).collect();
@@ -66,17 +67,20 @@ impl TableSelection {
                     topic.table_name().eq_ignore_ascii_case(requested)
                 }
             });
+
             if topics.is_empty() {
                 let reason = format!("there is no table {requested}");
                 return Err(Error::invalid(format!("reading the lake {url}"), reason)
                     .hint(format!("there are: {}", table_names.join(", "))));
             }
         }
+
         if has_several_topics && topics.iter().any(Topic::shares_directories) {
             let reason = "several topics share its folders, so one table would read them all";
             return Err(Error::invalid(format!("reading the lake {url}"), reason)
                 .hint("convert them with lake-sink --in lake:URL --catalog glue"));
         }
+
         // Athena would merge topics with the same table name, using the columns of the first and the files of
         // all.
         let mut table_names: Vec<_> = topics.iter().map(|topic| topic.table_name().to_lowercase()).collect();
@@ -116,6 +120,7 @@ pub(crate) fn list_tables(lake_args: &LakeArgs, stop: &Arc<StopSignal>, out: &mu
             }
         }
     }
+
     last_error.map_or(Ok(()), Err)?;
     Ok(Answer::Yes)
 }
@@ -131,6 +136,7 @@ fn topic_record(lake: &Lake, topic: Topic) -> lake::Result<LakeTable> {
         name: column.name.clone(),
         data_type: column.data_type.to_string(),
     };
+
     Ok(LakeTable {
         table: topic.table_name(),
         rows: topic.files.iter().map(|file| file.rows).sum(),
@@ -154,6 +160,7 @@ fn iceberg_record(table: &Table, files: &[ScanFile]) -> LakeTable {
             (_, Some(known)) => known.to_string(),
         },
     };
+
     LakeTable {
         table: table.name().to_owned(),
         topic: table.topic().unwrap_or(table.name()).to_owned(),
@@ -187,6 +194,7 @@ pub(crate) fn print_ddl(selection: &TableSelection, stop: &Arc<StopSignal>, out:
         }
         out.write(topic.athena_ddl(&url, &selection.database).as_bytes())?;
     }
+
     Ok(Answer::Yes)
 }
 
@@ -202,6 +210,7 @@ pub(crate) fn print_data_sets(args: &DataSetArgs, stop: &Arc<StopSignal>, out: &
     } else {
         None
     };
+
     let Some(account_id) = account_id else {
         return Err(Error::invalid("reading arguments", "--source is not a QuickSight data source")
             .hint("arn:aws:quicksight:REGION:ACCOUNT:datasource/ID"));
@@ -275,6 +284,7 @@ fn create_data_set_request(data_set: &DataSet, args: &DataSetArgs, account: &str
         |(name, column_type): &(String, &str)| json!({"Name": name.to_lowercase(), "Type": column_type});
     let columns: Vec<_> = data_set.columns.iter().map(column).collect();
     let table = data_set.table.to_lowercase();
+
     json!({
         "AwsAccountId": account,
         "DataSetId": format!("{}-{}", args.selection.database, table).replace('_', "-"),

@@ -55,6 +55,7 @@ pub(crate) fn run_query(
         .enable_time()
         .build();
     let runtime = runtime.map_err(|error| Error::unavailable(context, error))?;
+
     // The spill directory is owned here, so that it is removed even if the engine does not shut down in time.
     let temp_dir = tempfile::tempdir().ok();
     let spill_dir = temp_dir.as_ref().map(|dir| dir.path().to_owned());
@@ -67,6 +68,7 @@ pub(crate) fn run_query(
         if stop.is_requested() {
             break Err(Error::unavailable(context, stop.reason()));
         }
+
         match next_batch {
             Err(_) => {}
             Ok(Some(rows)) => match on_batch(&rows) {
@@ -81,6 +83,7 @@ pub(crate) fn run_query(
             }
         }
     };
+
     runtime.shutdown_timeout(Duration::from_secs(2));
     drop(temp_dir);
     query_result
@@ -100,12 +103,14 @@ async fn execute(
     let first_error = Arc::clone(&store.first_error);
     session.runtime_env().register_object_store(store_url.as_ref(), Arc::new(store));
     register_tables(&session, &tables).map_err(|error| convert_error(&error, &request))?;
+
     let schemas: Vec<_> = tables.iter().map(|table| table.provider.schema()).collect();
     let columns = schemas.iter().flat_map(|schema| schema.fields()).map(|field| &**field.name());
     let query = request.query.clone().with_columns(columns);
     let aliases = query.aliases.clone();
     let statement = query.into_statement()?;
     check_tables_exist(&session, &statement, &tables, &table_names)?;
+
     let stream_batches = async {
         let plan = session.state().statement_to_plan(statement).await?;
         let read_only_options =
@@ -156,6 +161,7 @@ fn new_session(
     if let Some(dir) = spill_dir {
         runtime = runtime.with_temp_file_path(dir);
     }
+
     let mut config = SessionConfig::new().with_target_partitions(threads).with_information_schema(false);
     config.options_mut().execution.time_zone = Some("UTC".parse()?);
     let state = SessionStateBuilder::new()
@@ -175,6 +181,7 @@ fn register_tables(session: &SessionContext, tables: &[SourceTable]) -> datafusi
     for table in tables {
         tables_by_name.entry(table.table_name.to_lowercase()).or_default().push(table);
     }
+
     // Topics that share a table name are registered only under their own names.
     tables_by_name.retain(|_, tables| tables.len() == 1);
     for table in tables {
@@ -215,6 +222,7 @@ fn check_tables_exist(
                 .hint(suggest_names(table.table(), table_names.iter().map(|name| &**name))));
         }
     }
+
     Ok(())
 }
 
@@ -224,6 +232,7 @@ fn suggest_names<'a>(unknown: &str, names: impl Iterator<Item = &'a str>) -> Str
         names.map(|name| (levenshtein(&unknown.to_lowercase(), &name.to_lowercase()), name)).collect();
     names.sort_unstable();
     names.dedup();
+
     let similar_names: Vec<_> = names
         .iter()
         .filter(|(distance, name)| *distance <= name.len().max(3) / 3)
@@ -232,6 +241,7 @@ fn suggest_names<'a>(unknown: &str, names: impl Iterator<Item = &'a str>) -> Str
     if !similar_names.is_empty() {
         return format!("did you mean {}?", similar_names.join(" or "));
     }
+
     let listed_names: Vec<_> = names.iter().map(|(_, name)| *name).take(40).collect();
     format!(
         "there are: {}{}",

@@ -75,6 +75,7 @@ impl IcebergTable {
                 ));
                 continue;
             };
+
             columns.push(TableColumn {
                 field: Arc::new(column),
                 id: field.id,
@@ -90,6 +91,7 @@ impl IcebergTable {
             .fields
             .iter()
             .filter(|field| is_named(&field.name) && !is_column(&field.name));
+
         let partitions: Vec<_> = partitions
             .filter_map(PartitionColumn::new)
             .filter(|partition| source_index(partition).is_some())
@@ -104,6 +106,7 @@ impl IcebergTable {
                     source_index(partition).map(|index| partition.statistics(&column_statistics[index]));
                 column_statistics.push(source.unwrap_or_else(ColumnStatistics::new_unknown));
             }
+
             let statistics = Statistics {
                 num_rows: Precision::Inexact(live_row_count(scan)),
                 total_byte_size: Precision::Absent,
@@ -113,10 +116,12 @@ impl IcebergTable {
                 .with_statistics(Arc::new(statistics));
             if scan.deleted_rows.is_empty() { file } else { file.with_extension(live_rows(scan)) }
         };
+
         let fields = columns
             .iter()
             .map(|column| &column.field)
             .chain(partitions.iter().map(|partition| &partition.field));
+
         Self {
             schema: Arc::new(Schema::new(fields.cloned().collect::<Vec<_>>())),
             files: files.iter().map(partitioned_file).collect(),
@@ -157,6 +162,7 @@ fn column_statistics(scan: &ScanFile, column: &TableColumn, metadata: &TableMeta
         let null_count = Precision::Exact(0);
         return ColumnStatistics { min_value, max_value, null_count, ..ColumnStatistics::new_unknown() };
     }
+
     let [min_value, max_value] = [&scan.file.lower_bounds, &scan.file.upper_bounds].map(|bounds| {
         let bound = bounds.get(&column.id).and_then(|bytes| Literal::from_bytes(bytes, &column.field_type));
         bound.map_or(Precision::Absent, to_scalar)
@@ -283,6 +289,7 @@ impl FieldIdAdapter {
                 mapping: Arc::clone(&self.mapping),
             }));
         }
+
         if fields[index].data_type() == column.field.data_type() {
             return Ok(file_column);
         }

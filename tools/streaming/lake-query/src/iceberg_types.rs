@@ -101,6 +101,7 @@ impl Conversion {
                 let DataType::Struct(fields) = entries.data_type() else {
                     return exec_err!("a map has no entries");
                 };
+
                 let map = array.as_map();
                 let column = |index: usize| {
                     self.convert(
@@ -109,6 +110,7 @@ impl Conversion {
                         fields[index].data_type(),
                     )
                 };
+
                 let pairs = StructArray::try_new(fields.clone(), vec![column(0)?, column(1)?], None)?;
                 Arc::new(MapArray::try_new(
                     Arc::clone(entries),

@@ -48,6 +48,7 @@ impl StringInterner {
         let is_null = |row| nulls.is_some_and(|nulls| nulls.is_null(row));
         self.cache.resize(2 << CACHE_BITS, 0);
         ids.resize(column.len(), 0);
+
         // Misses are collected without a branch, so that the processor overlaps the lookups.
         let mut missed_rows = vec![0; column.len()];
         let mut miss_count = 0;
@@ -58,6 +59,7 @@ impl StringInterner {
             missed_rows[miss_count] = row;
             miss_count += usize::from(is_null(row) || views.get(*id) != Some(view));
         }
+
         for &row in &missed_rows[..miss_count] {
             let view = column.views()[row];
             ids[row] = if is_null(row) {
@@ -95,10 +97,12 @@ impl StringInterner {
         if let Some(id) = cached_ids.into_iter().find(|id| self.views.get(*id) == Some(&view)) {
             return id;
         }
+
         let id = self.get_or_insert(text);
         if std::mem::replace(&mut self.views[id], view) == NO_VIEW && !is_inline(view) {
             self.buffer_dependent_ids.push(id);
         }
+
         self.cache[slots[1]] = self.cache[slots[0]];
         self.cache[slots[0]] = u32::try_from(id).unwrap_or_default();
         id
@@ -172,6 +176,7 @@ mod tests {
         let [first_column, second_column] =
             ["web-1.example.org", "web-2.example.org"].map(|text| StringViewArray::from(vec![text]));
         assert_eq!(first_column.views(), second_column.views());
+
         let mut interner = StringInterner::default();
         let ids = [
             &first_column,

@@ -234,6 +234,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Arc::new(
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
+
     match &args.command {
         None => run_query(&args.query, args.format, &stop, out),
         Some(Command::Tables(lake_args)) => catalog::list_tables(lake_args, &stop, out),
@@ -251,6 +252,7 @@ fn run_query(args: &QueryArgs, format: Format, stop: &Arc<StopSignal>, out: &mut
             return Err(Error::invalid("reading arguments", format!("--param {name} has two values")));
         }
     }
+
     check_parameters(&query, &parameters)?;
     let mut writer = ResultWriter::new(format, args.plot, args.title.clone(), out)?;
     if args.athena.athena {
@@ -261,6 +263,7 @@ fn run_query(args: &QueryArgs, format: Format, stop: &Arc<StopSignal>, out: &mut
         client.run_query(&args.athena, &positional_sql, &literals, &mut writer)?;
         return writer.finish();
     }
+
     let sources = sources::Sources::new(args.lake_args.open(&args.lake_args.location()?, stop)?, &query)?;
     let request = engine::QueryRequest { query, parameters, max_memory_bytes: args.max_memory.bytes };
     let mut row = row::Row::default();

@@ -102,6 +102,7 @@ impl<'a> ResultWriter<'a> {
                     )
                     .hint("add GROUP BY, or LIMIT"));
                 }
+
                 rows.push(
                     row.cells()
                         .zip(columns)
@@ -111,6 +112,7 @@ impl<'a> ResultWriter<'a> {
             }
             None => {}
         }
+
         Ok(!self.out.is_closed())
     }
 
@@ -133,6 +135,7 @@ impl<'a> ResultWriter<'a> {
             }
             _ => {}
         }
+
         if self.row_count == 0 {
             cli::info("no rows");
         }

@@ -103,10 +103,12 @@ impl ExprPlanner for CheckedArithmeticPlanner {
             BinaryOperator::Multiply => Operator::Multiply,
             _ => return Ok(PlannerResult::Original(expr)),
         };
+
         let is_integer = |expr: &Expr| expr.get_type(schema).is_ok_and(|data_type| data_type.is_integer());
         if !is_integer(&expr.left) || !is_integer(&expr.right) {
             return Ok(PlannerResult::Original(expr));
         }
+
         let signature = Signature::exact(vec![DataType::Int64; 2], Volatility::Immutable);
         let function = Arc::new(ScalarUDF::new_from_impl(CheckedArithmetic { operator, signature }));
         let call = ScalarFunction::new_udf(function, vec![expr.left, expr.right]);

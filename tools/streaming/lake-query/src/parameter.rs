@@ -12,6 +12,7 @@ pub(crate) fn bind(plan: LogicalPlan, values: &BTreeMap<String, String>) -> Resu
     if values.is_empty() {
         return Ok(plan);
     }
+
     let parameter_types = plan.get_parameter_types()?;
     let bind_value = |(name, text): (&String, &String)| {
         let data_type = parameter_types.get(&format!("${name}")).and_then(Option::as_ref);
@@ -49,11 +50,13 @@ fn parse_number(text: &str) -> Option<ScalarValue> {
     if let Ok(integer) = text.parse() {
         return Some(ScalarValue::Int64(Some(integer)));
     }
+
     // Parsing as a double first rejects text with several points, such as 1.234.567.
     let double = text.parse::<f64>().ok().filter(|value| value.is_finite())?;
     let digits: String = text.chars().filter(|c| *c != '.').collect();
     let scale = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
     let is_plain = text.trim_start_matches('-').starts_with(|c: char| c.is_ascii_digit()) && scale <= 38;
+
     match (digits.parse::<i128>(), i8::try_from(scale)) {
         (Ok(value), Ok(scale)) if is_plain && digits.len() <= 38 => {
             Some(ScalarValue::Decimal128(Some(value), 38, scale))
@@ -84,6 +87,7 @@ mod tests {
         ] {
             assert_eq!(parse_scalar(text, Some(&data_type)).unwrap().to_string(), expected, "{text}");
         }
+
         for (text, data_type) in [
             ("x", DataType::Int64),
             ("1; drop", DataType::Int64),

@@ -130,6 +130,7 @@ impl ExecutionPlan for StringAggregateExec {
             }
             Ok(groups.emit()?.map(|batch| (batch, None)))
         });
+
         let chunks = aggregated_batches.map_ok(move |rows| {
             let starts = (0..rows.num_rows()).step_by(batch_size);
             stream::iter(starts.map(move |start| rows.slice(start, batch_size.min(rows.num_rows() - start))))
@@ -176,6 +177,7 @@ impl GroupState {
         let keys = evaluate_column(&self.aggregate.group_expr().expr()[0].0)?;
         let argument_arrays: Vec<Vec<ArrayRef>> =
             self.aggregate.aggr_expr().iter().map(arguments).collect::<Result<_>>()?;
+
         if self.should_skip_grouping {
             let mut columns = vec![keys];
             for (accumulator, values) in self.accumulators.iter().zip(&argument_arrays) {
@@ -183,12 +185,14 @@ impl GroupState {
             }
             return Ok(Some(RecordBatch::try_new(self.aggregate.schema(), columns)?));
         }
+
         self.keys.intern(keys.as_string_view(), &mut self.group_indices);
         let mut memory_bytes = self.keys.memory_bytes();
         for (accumulator, values) in self.accumulators.iter_mut().zip(&argument_arrays) {
             accumulator.update_batch(values, &self.group_indices, None, self.keys.count())?;
             memory_bytes += accumulator.size();
         }
+
         self.row_count += rows.num_rows();
         self.should_skip_grouping =
             self.row_count >= PROBE_ROWS && self.keys.count() > self.row_count / 5 * 4;
@@ -204,12 +208,14 @@ impl GroupState {
         if self.keys.count() == 0 {
             return Ok(None);
         }
+
         let mut columns: Vec<ArrayRef> = vec![Arc::new(std::mem::take(&mut self.keys).finish())];
         for mut accumulator in
             std::mem::replace(&mut self.accumulators, create_accumulators(&self.aggregate)?)
         {
             columns.extend(accumulator.state(EmitTo::All)?);
         }
+
         self.row_count = 0;
         self.memory.free();
         Ok(Some(RecordBatch::try_new(self.aggregate.schema(), columns)?))
@@ -246,6 +252,7 @@ mod tests {
         let batch = RecordBatch::try_from_iter([("k", keys), ("v", values)]).unwrap();
         let chunks: Vec<_> =
             (0..batch.num_rows()).step_by(1000).map(|start| batch.slice(start, 1000)).collect();
+
         let state = state.with_default_features().with_config(SessionConfig::new().with_target_partitions(2));
         let session = SessionContext::new_with_state(state.build());
         let table = MemTable::try_new(batch.schema(), vec![chunks.clone(), chunks]).unwrap();
@@ -279,6 +286,7 @@ mod tests {
         let all_functions = "SELECT k, count(*), count(v), sum(v), avg(v), min(v), max(v), max(k) FROM t GROUP BY k ORDER BY k";
         // Checks that every group appears once, with its own sum.
         let many_groups = "SELECT count(*), count(k), max(n), sum(s * length(k)) FROM (SELECT k, count(*) n, sum(v) s FROM t GROUP BY k)";
+
         for (rows, keys, sql, is_replaced) in [
             (30_000, 20, all_functions, true),
             (30_000, 3001, all_functions, true),

@@ -81,6 +81,7 @@ impl PartitionColumn {
         if !(1..=9999).contains(&year) {
             return None;
         }
+
         let date = format!("{year:04}-{month:02}-{day:02}");
         let hour = micros.rem_euclid(time::MICROS_PER_DAY) / 3_600_000_000;
         Some(if self.transform == Transform::Hour { format!("{date}-{hour:02}") } else { date })

@@ -46,6 +46,7 @@ pub(crate) fn write(args: &PageArgs, stop: &Arc<StopSignal>) -> cli::Result {
         return Err(Error::invalid(format!("reading {}", args.pipeline), "it has no `page`")
             .hint("add page: {url: \"file:shop.html\"}"));
     };
+
     let text = args.health.read_text(MAX_HEALTH_BYTES)?;
     let records = serde_json::Deserializer::from_str(&text)
         .into_iter()
@@ -54,6 +55,7 @@ pub(crate) fn write(args: &PageArgs, stop: &Arc<StopSignal>) -> cli::Result {
     let access = Access { aws: &args.aws, catalog: &args.catalog, spool_dir: std::env::temp_dir(), stop };
     let mut page = health(&records)?;
     let mut is_whole = true;
+
     page.append(steps(&pipeline, &records)?);
     for chart in &settings.charts {
         page.append(match draw(&pipeline, chart, &access) {
@@ -74,6 +76,7 @@ pub(crate) fn write(args: &PageArgs, stop: &Arc<StopSignal>) -> cli::Result {
             }
         });
     }
+
     let context = format!("writing {}", settings.url);
     let html = page
         .render(&format!("Pipeline {}", pipeline.name))
@@ -111,6 +114,7 @@ fn health(records: &[Value]) -> cli::Result<Page> {
         () if !problems.is_empty() => (Status::Warn, "Something needs attention."),
         () => (Status::Pass, "No step reports a problem."),
     };
+
     let text = format!(
         "{text} Written at {:.16} UTC.",
         cli::rfc3339(std::time::SystemTime::now()).to_string().replace('T', " ")
@@ -132,12 +136,14 @@ fn steps(pipeline: &Pipeline, records: &[Value]) -> cli::Result<Page> {
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         };
         let lags: Vec<_> = records.iter().filter(is_own).collect();
+
         let reads = match step.kind {
             StepKind::Source(source) => format!("{} of {}", source.table, source.from),
             StepKind::Capture(capture) => capture.from.clone(),
             StepKind::Sink(sink) if step.inputs.is_empty() => sink.capture().unwrap_or("a lake").to_owned(),
             _ => step.inputs.iter().map(|topic| topic.as_str()).collect::<Vec<_>>().join(", "),
         };
+
         let state = ["expired", "ahead", "behind", "uncommitted", "caught_up"]
             .into_iter()
             .find(|state| lags.iter().any(|lag| lag["state"] == *state));
@@ -173,6 +179,7 @@ fn query_warehouse(warehouse: &Warehouse, chart: &Chart, access: &Access) -> cli
     let rows_sql =
         format!("SELECT row_to_json(chart.*) FROM ({sql}\n) AS chart LIMIT {}", MAX_CHART_ROWS + 1);
     let rows: Vec<_> = session.query(&rows_sql).context(&context)?.concat().into_iter().flatten().collect();
+
     // A column of the type json keeps its line ends.
     let text: String = rows.iter().map(|row| row.replace(['\n', '\r'], " ") + "\n").collect();
     if rows.len() > MAX_CHART_ROWS || text.len() > MAX_CHART_BYTES {
@@ -224,6 +231,7 @@ fn draw(pipeline: &Pipeline, chart: &Chart, access: &Access) -> cli::Result<Page
     let heading = PagePart { title: chart.title.clone(), draw, ..PagePart::default() };
     let section = Page::of_rows(heading, rows.as_bytes(), &time_columns)
         .map_err(|reason| Error::invalid("drawing", reason))?;
+
     // A chart that does not fit its rows must not fail the whole page.
     section
         .render("")

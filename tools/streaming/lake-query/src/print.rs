@@ -115,11 +115,13 @@ fn table_cell(cell_kind: CellKind, text: &str) -> String {
     if cell_kind == CellKind::Null {
         return "-".to_owned();
     }
+
     let sanitize = |c: char| match c {
         '\n' => '⏎',
         c if c.is_control() => '\u{fffd}',
         c => c,
     };
+
     let mut chars = text.chars();
     let mut cell: String = chars.by_ref().take(MAX_CELL_WIDTH).map(sanitize).collect();
     if chars.next().is_some() {

@@ -72,6 +72,7 @@ pub(crate) fn deduplicate_names(mut columns: Vec<Column>) -> Vec<Column> {
             suffix += 1;
         }
     }
+
     columns
 }
 
@@ -103,6 +104,7 @@ pub(crate) fn for_each(
             return Ok(false);
         }
     }
+
     Ok(true)
 }
 
@@ -128,9 +130,11 @@ fn write_value(array: &dyn Array, index: usize, out: &mut String) -> CellKind {
             CellKind::Raw
         }};
     }
+
     if array.is_null(index) {
         return CellKind::Null;
     }
+
     match array.data_type() {
         DataType::Null => CellKind::Null,
         DataType::Boolean => {
@@ -279,6 +283,7 @@ fn write_map(entries: &StructArray, out: &mut String) -> CellKind {
         out.push(':');
         write_nested(entries.column(1), false, index, out);
     }
+
     out.push('}');
     CellKind::Raw
 }
@@ -329,9 +334,11 @@ mod tests {
             raw_cells(&["-9223372036854775808", "9223372036854775807"])
         );
         assert_eq!(write_cells(UInt64Array::from(vec![u64::MAX])), raw_cells(&["18446744073709551615"]));
+
         let decimals = Decimal128Array::from(vec![-5, 12_345_678_901_234_567_890_123_456_789_012_345_678]);
         let decimals = decimals.with_precision_and_scale(38, 2).unwrap();
         assert_eq!(write_cells(decimals), raw_cells(&["-0.05", "123456789012345678901234567890123456.78"]));
+
         let floats = Float64Array::from(vec![Some(0.1), Some(1e300), Some(f64::NAN), None, Some(2.0)]);
         let null = || (CellKind::Null, String::new());
         assert_eq!(

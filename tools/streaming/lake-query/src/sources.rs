@@ -59,6 +59,7 @@ impl Sources {
                 provider: Arc::new(TopicTable::new(topic, store_url.clone())),
             }));
         }
+
         Ok(Self { store_url, store, tables, table_names })
     }
 }

@@ -66,6 +66,7 @@ fn depth(tokens: &[Token]) -> usize {
             _ => list.current_item += 1,
         }
     }
+
     // Parentheses that are not closed are parsed too.
     let open_depth: usize =
         outer_lists.iter().chain([&list]).map(|list| list.deepest_item.max(list.current_item)).sum();
@@ -85,6 +86,7 @@ impl Query {
         if tokens.contains(&Token::SemiColon) {
             return Err(Error::invalid(PARSE_CONTEXT, "more than one statement"));
         }
+
         if depth(&tokens) > MAX_DEPTH {
             return Err(Error::invalid(
                 PARSE_CONTEXT,
@@ -145,6 +147,7 @@ impl Query {
                 _ => None,
             }
         };
+
         for index in 0..self.tokens.len() {
             if let Token::Word(word) = &self.tokens[index]
                 && word.quote_style.is_none()
@@ -157,6 +160,7 @@ impl Query {
                 self.tokens[index] = Token::make_word(&column, Some('"'));
             }
         }
+
         self
     }
 
@@ -194,6 +198,7 @@ impl Query {
                 other => positional_sql.push_str(&other.to_string()),
             }
         }
+
         (positional_sql, parameter_names)
     }
 }
@@ -224,10 +229,12 @@ fn is_sql_syntax(tokens: &[Token], index: usize, word: &str) -> bool {
     let is_significant = |token: &&Token| !matches!(token, Token::Whitespace(_));
     let token_before = previous_token(tokens, index);
     let token_after = tokens[index + 1..].iter().find(is_significant);
+
     // Type names appear in DATE '2026-01-31', day::date and CAST(day AS date).
     let is_type = matches!(token_after, Some(Token::SingleQuotedString(_)))
         || token_before == Some(&Token::DoubleColon)
         || is_as_keyword(token_before) && token_after == Some(&Token::RParen);
+
     // A word before a parenthesis is a function or a clause, as in count(*) FILTER (WHERE …).
     token_after == Some(&Token::LParen)
         || RESERVED_WORDS.split(' ').any(|reserved| reserved == word)
@@ -278,6 +285,7 @@ mod tests {
         ] {
             assert!(Query::parse(valid_sql).and_then(Query::into_statement).is_ok(), "{valid_sql}");
         }
+
         for invalid_sql in [
             "",
             " ; ",

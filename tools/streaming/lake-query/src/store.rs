@@ -83,12 +83,14 @@ impl ObjectStore for LakeObjectStore {
         let Some((storage, name, size)) = self.files.get(&path).cloned() else {
             return Err(Error::NotFound { source: "no commit lists it".into(), path });
         };
+
         let store_error = |source| Error::Generic { store: "lake", source };
         let range = options
             .range
             .unwrap_or(GetRange::Offset(0))
             .as_range(size)
             .map_err(|error| store_error(Box::new(error)))?;
+
         let meta = ObjectMeta {
             location: location.clone(),
             last_modified: <_>::default(),
@@ -96,6 +98,7 @@ impl ObjectStore for LakeObjectStore {
             e_tag: None,
             version: None,
         };
+
         let payload = if options.head {
             stream::empty().boxed()
         } else {
@@ -112,6 +115,7 @@ impl ObjectStore for LakeObjectStore {
             })?;
             stream::once(async { Ok(bytes.into()) }).boxed()
         };
+
         Ok(GetResult {
             payload: GetResultPayload::Stream(payload),
             meta,

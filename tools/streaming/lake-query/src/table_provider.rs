@@ -40,6 +40,7 @@ impl TopicTable {
     pub(crate) fn new(topic: Topic, store_url: ObjectStoreUrl) -> Self {
         let fields: Vec<_> =
             topic.schema.columns().iter().map(|column| arrow_field(&column.name, column.data_type)).collect();
+
         // A partition with the name of a data column is hidden, because the data column is more precise.
         let is_column =
             |name: &str| topic.schema.columns().iter().any(|column| column.name.eq_ignore_ascii_case(name));
@@ -68,6 +69,7 @@ impl TopicTable {
                     .collect::<StringViewArray>(),
             )
         };
+
         let schema = Arc::new(Schema::new(self.columns.table_partition_cols().clone()));
         let options = RecordBatchOptions::new().with_row_count(Some(values_by_file.len()));
         Ok(RecordBatch::try_new_with_options(
@@ -91,6 +93,7 @@ impl TopicTable {
                     | Expr::OuterReferenceColumn(..)
             )
         };
+
         let is_partition_column = |name: &str| partition_fields.iter().any(|field| field.name() == name);
         !used_columns.is_empty()
             && used_columns.iter().all(|column| is_partition_column(&column.name))
@@ -112,6 +115,7 @@ impl TopicTable {
                 *is_selected &= matches.is_valid(index) && matches.value(index);
             }
         }
+
         let file = |(index, file): (usize, &lake::DataFile)| {
             let mut partitioned_file = PartitionedFile::new(String::new(), file.bytes);
             partitioned_file.object_meta.location = Path::parse(&file.file)?;
@@ -136,6 +140,7 @@ pub(crate) fn arrow_field(name: &str, column_type: ColumnType) -> Field {
         ColumnType::Timestamp => DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())),
         ColumnType::Date => DataType::Date32,
     };
+
     let metadata: HashMap<_, _> = (column_type == ColumnType::Json)
         .then(|| (JSON_METADATA_KEY.to_owned(), String::new()))
         .into_iter()
@@ -175,6 +180,7 @@ impl TableProvider for TopicTable {
         let source = ParquetSource::new(self.columns.clone())
             .with_table_parquet_options(state.default_table_options().parquet);
         let files = self.pruned_files(state, filters)?;
+
         // The row count is only an estimate for join ordering. `count(*)` still reads the files.
         let row_count =
             self.topic.files.iter().map(|file| usize::try_from(file.rows).unwrap_or(usize::MAX)).sum();

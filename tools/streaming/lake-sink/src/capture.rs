@@ -50,6 +50,7 @@ pub(crate) fn run(
                 Error::invalid("reading arguments", "this step copies a capture").hint("use --in topics")
             );
         }
+
         let options = FollowOptions {
             sink,
             is_bounded: args.until.is_some(),
@@ -61,6 +62,7 @@ pub(crate) fn run(
         })
         .map(|()| Answer::Yes);
     }
+
     let state = stream.read_state()?;
     job.topics = state.source.positions.keys().cloned().collect();
     let mut tables = Tables::open(&job, access, format!("capture.{}", stream.name))?;
@@ -82,8 +84,10 @@ pub(crate) fn run(
                 ));
             }
         }
+
         findings.extend(tables.unused_partition(sink.name()));
     }
+
     let answer = out.emit_findings(findings)?;
     match (job.topics.is_empty(), args.check) {
         (true, _) => Ok(answer),
@@ -118,6 +122,7 @@ impl<'a> Tables<'a> {
         let mut offsets = table.offsets().context(CONTEXT)?;
         let lost = table.lost_offsets().context(CONTEXT)?;
         let own = offsets.remove(&self.input);
+
         // The first snapshot replaces the rows of a Parquet lake.
         if own.is_none()
             && !table.metadata().properties.contains_key(CONVERTED)
@@ -130,6 +135,7 @@ impl<'a> Tables<'a> {
             )
             .hint("drop it, or use another `url`, `namespace` or `prefix`"));
         }
+
         let json = own.filter(|own| lost.get(&self.input) != Some(own)).and_then(|own| own.batch);
         Ok(Some((table, json.as_deref().map(CopyState::from_json).transpose()?)))
     }
@@ -201,10 +207,12 @@ impl Copies for Tables<'_> {
                 "the table was dropped, rolled back, or written by another run",
             ));
         };
+
         let declaration = Declaration::new(columns, &self.job.partition_dirs)?;
         let mut writer = CopyWriter::new(self.job, table, &declaration)?;
         writer.add_columns(&declaration)?;
         writer.table.set_partitioning(declaration.definition().partitioning).context(CONTEXT)?;
+
         let rejected = writer.apply(changes).context(CONTEXT)?;
         self.writers.insert(topic.to_owned(), writer);
         Ok(rejected)
@@ -221,6 +229,7 @@ impl Copies for Tables<'_> {
         if let Err(error) = table.merge_tiny_files() {
             cli::warn(format!("{topic}: small files were not merged: {error}"));
         }
+
         Ok(())
     }
 

@@ -78,6 +78,7 @@ impl MessageDecoder {
         let Some(decoder) = &mut self.decoder else {
             return Ok((raw, is_value_framed.then(|| NEEDS_REGISTRY.to_owned())));
         };
+
         match decoder.decode(raw.key, raw.value) {
             Ok(Decoded { key, value }) => {
                 self.key = key.map(<[u8]>::to_vec);
@@ -86,6 +87,7 @@ impl MessageDecoder {
             Err(DecodeError::Message(reason)) => return Ok((raw, Some(reason))),
             Err(error) => return Err(error).context(format!("decoding a message of {topic}")),
         }
+
         if is_value_framed && self.schema_ids.get(topic) != Some(&decoder.schema_id()) {
             self.schema_ids.insert(topic.to_owned(), decoder.schema_id());
             run.declare_columns(topic, &schema_registry::columns(decoder).unwrap_or_default());
@@ -108,17 +110,20 @@ impl MessageDecoder {
             topic,
             message.headers.iter().map(|(name, value)| (&**name, value.as_deref())),
         );
+
         let (decoded, problem) = self.decode(loader.run(), topic, raw)?;
         if let Some(reason) = problem {
             loader.finish_sampling(topic)?;
             return loader.reject_row(topic, partition, &row, 0, InvalidRow { field: None, reason });
         }
+
         let (RowOrigin::Line { name, .. }, true) = (row.origin, decoded != raw) else {
             let headers = message.headers.iter().map(|(name, value)| (&**name, value.as_deref()));
             let marked = mark_json_nulls(row.value, headers);
             let value = marked.as_ref().map_or(row.value, String::as_bytes);
             return loader.write_row(topic, partition, Row { value, ..row });
         };
+
         loader.run().has_decoded_rows = true;
         let decoded_message = message::MessageRef {
             topic: Some(topic),
@@ -128,6 +133,7 @@ impl MessageDecoder {
             key: decoded.key,
             value: decoded.value,
         };
+
         let headers = message.headers.iter().map(|(name, value)| (&**name, value.as_deref()));
         let mut line = Vec::new();
         message::Writer::default().write(&decoded_message, headers, &mut line);
@@ -149,6 +155,7 @@ impl MessageDecoder {
         let topic = message.topic();
         let raw = Decoded { key: message.key(), value: message.value() };
         self.read_columns(loader.run(), topic, message.headers());
+
         let (decoded, problem) = self.decode(loader.run(), topic, raw)?;
         let identity = fingerprint(message);
         let row = Row {
@@ -158,10 +165,12 @@ impl MessageDecoder {
             identity: RowIdentity::Message(identity),
             value: decoded.value.unwrap_or_default(),
         };
+
         if let Some(reason) = problem {
             loader.finish_sampling(topic)?;
             return loader.reject_row(topic, partition, &row, 0, InvalidRow { field: None, reason });
         }
+
         expected_fields.observe_row(row.value);
         let marked = mark_json_nulls(row.value, message.headers());
         let value = marked.as_ref().map_or(row.value, String::as_bytes);

@@ -81,6 +81,7 @@ impl FromStr for RowSource {
         if let Some(url) = text.strip_prefix("lake:") {
             return Ok(Self::Lake(url.to_owned()));
         }
+
         let Some(topics) = text.strip_prefix("topic:") else {
             return Ok(match text {
                 "topics" => Self::Topics(Vec::new()),
@@ -161,6 +162,7 @@ fn read_settings(args: &Args) -> cli::Result<(Location, pipeline::Lake, Option<P
         };
         location.url = Some(url.clone());
     }
+
     let step = pipeline::Lake { partition: args.partitions.clone(), ..pipeline::Lake::default() };
     Ok((location, step, None))
 }
@@ -191,6 +193,7 @@ fn topic_of_lines(args: &Args, step: &pipeline::Lake) -> cli::Result<Option<Stri
     if args.messages || !args.reads_lines() {
         return Ok(None);
     }
+
     match (&args.topic, &step.from[..]) {
         (Some(Topic(topic)), _) | (None, [topic]) => Ok(Some(topic.clone())),
         (None, []) => Ok(Some("rows".to_owned())),
@@ -253,6 +256,7 @@ impl Job {
                 plan.is_keyed = true;
             }
         }
+
         plan
     }
 
@@ -266,6 +270,7 @@ impl Job {
             else {
                 continue;
             };
+
             // A partition field is always a top-level field, so escape any path characters in its name.
             let path = format!("/{}", field.replace('~', "~0").replace('/', "~1"));
             let path = if field.contains(['.', '/', '~']) { &path } else { field };
@@ -275,6 +280,7 @@ impl Job {
                 name_checker.add_field("--partition", path)
             };
         }
+
         name_checker
     }
 }

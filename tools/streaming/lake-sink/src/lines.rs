@@ -36,6 +36,7 @@ pub(crate) fn load(
         loader.open_topic(topic, 0)?;
         target = target_columns(loader, topic);
     }
+
     let mut resume_state = ResumeState::new(loader, args, BatchId::current()?);
     let rows = args.row_input.open(input, stop)?.with_target(&target);
     let result = load_rows(loader, rows, &target, &mut resume_state, args, stop);
@@ -43,6 +44,7 @@ pub(crate) fn load(
     if result.is_ok() || resume_state.is_verified || !resume_state.is_csv || !is_file {
         return result;
     }
+
     // The lake may have this file from a time when a column had another type, or none. Nothing was written yet.
     loader.run().counts = Counts::default();
     let mut resume_state = ResumeState::new(loader, args, None);
@@ -73,6 +75,7 @@ fn declare_file_columns(run: &mut RunState, topic: &str, rows: &Rows, target: &[
             source.columns.extend(all.type_of(field).map(|type_name| (field.clone(), type_name.to_owned())));
         }
     }
+
     run.declare_columns(topic, &source);
 }
 
@@ -92,14 +95,17 @@ fn load_rows(
         .with_name_checker(job.expected_fields(args.messages));
     let context = format!("reading {}", args.input);
     let mut is_interrupted = false;
+
     if let Some(topic) = topic {
         loader.check_layout(topic, &resume_state.source)?;
     }
+
     loop {
         while let Some(line) = lines.next_line() {
             let load_result = load_line(loader, &line, resume_state, decoder.as_mut());
             loader.commit_on_invalid(load_result)?;
         }
+
         loader.commit_if_due()?;
         let wakeup = match lines.input() {
             input if input.has_buffered_data() => Wakeup::Input,
@@ -115,6 +121,7 @@ fn load_rows(
                 break;
             }
         }
+
         let filled = lines.fill();
         if !std::mem::replace(&mut has_read_input, true)
             && let Some(topic) = topic
@@ -122,6 +129,7 @@ fn load_rows(
             resume_state.is_csv = lines.input().is_csv();
             declare_file_columns(loader.run(), topic, lines.input(), target);
         }
+
         match filled {
             Ok(true) => {}
             Ok(false) => break,
@@ -132,6 +140,7 @@ fn load_rows(
             Err(error) => return Err(error).context(context),
         }
     }
+
     if is_interrupted {
         loader.commit_all(CommitTrigger::Early)?;
         let stored_rows_text =
@@ -141,12 +150,15 @@ fn load_rows(
             format!("{}; {stored_rows_text} is in the lake", stop.reason()),
         ));
     }
+
     if let Some(line) = lines.unterminated_line() {
         let load_result = load_line(loader, &line, resume_state, decoder.as_mut());
         loader.commit_on_invalid(load_result)?;
     }
+
     resume_state.require_verified()?;
     loader.commit_all(CommitTrigger::End)?;
+
     // The checker has seen the lines, which may only wrap the rows.
     let run = loader.run();
     if !run.has_decoded_rows && run.counts.rows_read > run.counts.duplicate_rows {
@@ -164,17 +176,20 @@ fn load_line(
     if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
         return Ok(());
     }
+
     loader.run().counts.rows_read += 1;
     let job = loader.run().job;
     let Some(topic) = &job.topic else {
         return decoder.map_or(Ok(()), |decoder| load_message(loader, line, resume, decoder));
     };
+
     let offset = resume.base_offset + line.number - 1;
     resume.checksum = resume.checksum.map(|checksum| checksum.followed_by(offset, line.bytes));
     if offset < resume.stored_end_offset {
         loader.run().counts.duplicate_rows += 1;
         return resume.verify_line(offset, line.bytes);
     }
+
     resume.require_verified()?;
     let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
     let identity = RowIdentity::Line(resume.checksum);
@@ -199,6 +214,7 @@ fn load_message(
     if line.is_too_long() {
         return Err(Error::invalid(context(), "longer than 16 MiB"));
     }
+
     let message = message::read(line.bytes)
         .invalid(context())
         .map_err(|error| error.hint("--messages needs the output of kafka-relay"))?;
@@ -208,6 +224,7 @@ fn load_message(
     else {
         return Err(Error::invalid(context(), "a message without topic, partition or offset"));
     };
+
     let partition = partition.to_string();
     let offset = u64::try_from(offset).unwrap_or_default();
     let value = message.value.as_deref();
@@ -216,6 +233,7 @@ fn load_message(
     let identity = RowIdentity::Message(fingerprint);
     let row = Row { offset, number: line.number, origin, identity, value: value.unwrap_or_default() };
     loader.open_topic(topic, 0)?;
+
     let stored = loader.committed_offsets(topic, &partition);
     if let Some(stored) = stored.filter(|stored| (stored.from..stored.to).contains(&offset)) {
         row.require_held(&stored.identity, topic, &partition)?;
@@ -270,6 +288,7 @@ impl ResumeState {
         let stored_offsets =
             loader.run().job.topic.as_ref().and_then(|topic| loader.committed_offsets(topic, &source));
         let stored_end_offset = stored_offsets.map_or(0, |stored_offsets| stored_offsets.to);
+
         let batch = batch.map(|batch| batch.to_string());
         let has_batch =
             batch.is_some() && stored_offsets.is_some_and(|stored_offsets| stored_offsets.batch == batch);

@@ -69,6 +69,7 @@ impl<'a> RunState<'a> {
         if job.topic.is_some() {
             fitter.set_database_columns(&declared_columns()?);
         }
+
         Ok(Self {
             job,
             counts: Counts::default(),
@@ -99,6 +100,7 @@ impl<'a> RunState<'a> {
         for (column, declared) in source.logical_types.iter() {
             types.declare_logical(column, declared);
         }
+
         types.adapt_to(&self.job.partition_dirs);
         if !source.key.is_empty() {
             self.source_key.clone_from(&source.key);
@@ -176,6 +178,7 @@ impl<'a> RunState<'a> {
         if let Some(file) = &mut self.reject_writer {
             file.write(&reject)?;
         }
+
         #[cfg(not(minimal_build))]
         if let Some((producer, connection)) = &mut self.reject_topics {
             producer.write(connection, topic, &reject)?;
@@ -210,6 +213,7 @@ impl<'a> RunState<'a> {
         if result.is_err() {
             counts.forget_uncommitted();
         }
+
         counts.log_summary();
         let metrics_written = args.metrics.write(&counts.metrics());
         match result {

@@ -411,6 +411,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if args.is_maintenance() {
         return iceberg::maintain::maintain(&job, &catalog, args, &stop, out);
     }
+
     let mut loader = Loader::new(RunState::new(&job, args, &stop, out)?, catalog, parquet_lake, args);
     load(&mut loader, args, &stop)
 }

@@ -32,5 +32,6 @@ pub(crate) fn check(name: &str, table: &Table, has_only_snapshots: bool) -> cli:
     if !is_incomplete {
         return Ok(None);
     }
+
     Ok(Some(INCOMPLETE.fix(fix).finding(name, Status::Fail)))
 }

@@ -55,6 +55,7 @@ impl ParquetLake {
             let hint = format!("stop its writers, and convert it: {}", self.command);
             return Err(Error::invalid(context, reason).hint(hint));
         }
+
         Ok(())
     }
 }

@@ -26,6 +26,7 @@ pub(crate) fn run(
         &args.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || stop.is_requested());
     let results = pipeline.copied_results(sink);
     job.topics.retain(|topic| !results.contains(&topic));
+
     let is_bounded = args.until.is_some();
     let is_alone = job.topics.is_empty();
     let follow_results = || {
@@ -35,11 +36,14 @@ pub(crate) fn run(
         ResultFollower { pipeline, sink, table: None, connection, is_bounded, stop: access.stop, observer }
             .run(&mut tables)
     };
+
     if is_alone {
         return follow_results().map(|()| Answer::Yes);
     }
+
     let catalog = access.open_catalog(&job.location)?;
     let mut loader = Loader::new(RunState::new(&job, args, access.stop, out)?, catalog, None, args);
+
     // Without an end, neither part may go on alone.
     let end_service = |_: &Error| {
         if !is_bounded {

@@ -42,6 +42,7 @@ pub(crate) fn require_same_messages(
     if offsets.is_empty() {
         return Ok(());
     }
+
     let consumer = Consumer::assigned(connection, None, Isolation::Committed, &offsets)
         .map_err(map_kafka_error(context))?;
     let started_at = Instant::now();
@@ -56,6 +57,7 @@ pub(crate) fn require_same_messages(
                 format!("stalled: {}", consumer.explain(kafka::Error::Other(reason))),
             ));
         }
+
         let (partition, found) =
             match consumer.poll(Duration::from_millis(50)).map_err(map_kafka_error(context))? {
                 Event::Message(message) => {
@@ -64,9 +66,11 @@ pub(crate) fn require_same_messages(
                 Event::PartitionEof(partition, _) => (partition, None),
                 Event::Idle | Event::Assigned(_) | Event::Revoked(_) => continue,
             };
+
         if offsets.remove(&partition).is_none() {
             continue;
         }
+
         consumer.pause(&partition).map_err(map_kafka_error(context))?;
         // A later message proves nothing: log compaction may have removed the one that the lake has.
         if let Some(held) = loader.committed_offsets(&partition.topic, &partition.partition.to_string())
@@ -78,5 +82,6 @@ pub(crate) fn require_same_messages(
             return Err(recreated_error(context, &evidence));
         }
     }
+
     Ok(())
 }

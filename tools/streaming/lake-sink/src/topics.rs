@@ -61,6 +61,7 @@ pub(crate) fn load(
         message_number: 0,
         received_at: Instant::now(),
     };
+
     let result = session.consume(loader);
     loader.commit_on_invalid(result)?;
 
@@ -68,6 +69,7 @@ pub(crate) fn load(
     loader.commit_all(if is_interrupted { CommitTrigger::Early } else { CommitTrigger::End })?;
     loader.run().sync_rejects()?;
     loader.run().counts.forget_uncommitted();
+
     let assignment = session.assignment;
     report_unloaded(&assignment);
 
@@ -81,6 +83,7 @@ pub(crate) fn load(
     if is_interrupted && (args.until.is_some() || stop.is_timed_out()) {
         return Err(Error::unavailable(context, format!("{}; what was read is in the lake", stop.reason())));
     }
+
     Ok(())
 }
 
@@ -103,6 +106,7 @@ pub(crate) fn are_unused(job: &Job, args: &Args) -> Option<bool> {
             return Some(false);
         }
     }
+
     Some(true)
 }
 
@@ -222,6 +226,7 @@ impl Session<'_> {
                     publish_offsets(loader, self.consumer, &self.assignment)?;
                 }
             }
+
             self.check_progress()?;
         }
 
@@ -290,10 +295,12 @@ impl Session<'_> {
             state.next_offset = end;
             return Ok(());
         }
+
         // Skip a redelivered message, so that the position never moves back.
         if offset < state.next_offset {
             return Ok(());
         }
+
         state.next_offset = offset + 1;
 
         let Some(topic) = self.assignment.topics.get_mut(message.topic()) else { return Ok(()) };
@@ -326,6 +333,7 @@ impl Session<'_> {
             self.decoder.read_columns(loader.run(), message.topic(), message.headers());
             return loader.pass(message.topic(), &state.name, state.next_offset.cast_unsigned());
         }
+
         self.message_number += 1;
         loader.run().counts.rows_read += 1;
         self.decoder.load(loader, message, &state.name, self.message_number, &mut self.expected_fields)
@@ -353,6 +361,7 @@ impl Session<'_> {
             let Some(snapshots) = topics.get_mut(topic).and_then(|state| state.snapshots.as_mut()) else {
                 continue;
             };
+
             let own = || partitions.iter().filter(|(partition, _)| partition.topic == *topic);
 
             for (partition, _) in own().filter(|(_, state)| state.is_at_eof || state.is_done()) {
@@ -363,6 +372,7 @@ impl Session<'_> {
                 let state = &partitions[&TopicPartition::new(topic, number)];
                 state.next_offset >= offset || state.is_done()
             };
+
             match snapshots.advance(has_reached) {
                 Action::Continue => {}
                 Action::Confirm => {
@@ -389,6 +399,7 @@ impl Session<'_> {
                 }
             }
         }
+
         Ok(())
     }
 

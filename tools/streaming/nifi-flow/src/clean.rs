@@ -74,6 +74,7 @@ fn translate_rule(rule: &Rule, columns: &mut Option<Vec<String>>) -> Result<Vec<
             return Err(format!("`columns` spells `{path}` in another case"));
         }
     }
+
     match rule {
         Rule::Require(fields) => {
             let missing_regex = |path| Ok(format!("(?!.*{}(?!(?:null|\"\")[,}}]))", key_regex(path)?));
@@ -111,6 +112,7 @@ fn translate_rule(rule: &Rule, columns: &mut Option<Vec<String>>) -> Result<Vec<
             let retained_columns: Vec<_> = fields.iter().map(top_level_name).collect::<Result<_, _>>()?;
             let removed_columns =
                 current_columns.iter().filter(|column| !retained_columns.contains(&column.as_str()));
+
             removed_columns
                 .map(|column| {
                     drop_column(
@@ -198,12 +200,14 @@ fn rename_columns(
         if let Some(column) = columns.iter_mut().find(|column| *column == old_name) {
             new_name.clone_into(column);
         }
+
         let pattern = format!("(?<=[{{,]){}:", escape_regex(&json_string(old_name)));
         operations.push(LineOperation::Replace(
             pattern,
             validate_replacement(format!("{}:", json_string(new_name)))?,
         ));
     }
+
     Ok(operations)
 }
 
@@ -232,6 +236,7 @@ mod tests {
         ] {
             assert!(translate(rule, &[]).unwrap_err().contains(reason), "{rule}");
         }
+
         assert!(translate("rename: {a: b, b: a}", &["a", "b"]).unwrap_err().contains("already exists"));
     }
 

@@ -28,6 +28,7 @@ impl CleanCommand {
                 None
             };
         }
+
         let reason =
             translate_rules(source).err().or(schema.as_ref().map(|_| "its topic has a schema".to_owned()));
         let Some(reason) = reason else {
@@ -39,6 +40,7 @@ impl CleanCommand {
             }
             return None;
         };
+
         cli::info(format!("{} needs record-clean on NiFi's PATH; {reason}", source.name));
         let mut command = Self { argv: vec!["record-clean".to_owned()], environment: Vec::new() };
         for mut rule in source.clean.iter().cloned().chain(schema) {
@@ -51,6 +53,7 @@ impl CleanCommand {
             }
             command.argv.push(format!("--rule={}", escape(&json!(rule).to_string())));
         }
+
         Some(command)
     }
 

@@ -29,6 +29,7 @@ impl Connection {
             let address = [url_text(pipeline, name)?, database.user.clone().unwrap_or_default()];
             return Ok(Self { kind: DatabaseKind::Other, driver_class: driver.clone(), address });
         }
+
         let url = read_url(pipeline, name)?.url;
         let (kind, driver_class) = match url {
             Url::Postgres(_) => (DatabaseKind::Postgres, "org.postgresql.Driver"),
@@ -71,6 +72,7 @@ impl DatabaseKind {
                 ("strftime('%s', 'now')", format!("(julianday('now') - julianday({column})) * 86400"))
             }
         };
+
         let number = format!("CAST({text} AS DECIMAL(30,6))");
         let unit = format!("CASE WHEN {number} > 1e14 THEN 1e6 WHEN {number} > 1e11 THEN 1e3 ELSE 1 END");
         format!("CASE WHEN {text} LIKE '%-%' THEN {age} ELSE {now} - {number} / {unit} END >= {seconds}")
@@ -147,6 +149,7 @@ pub(crate) fn parse_kafka_security(text: &str) -> Result<Vec<(String, String)>, 
                     KAFKA_SECURITY_SETTINGS.join(", ")
                 ));
             }
+
             let value = if name == "security.protocol" {
                 value.trim().to_uppercase()
             } else {
@@ -176,6 +179,7 @@ pub(crate) fn parameters(
     };
     let mut parameters =
         vec![parameter("drivers".into(), Some(drivers.into()), false, "Folder of the JDBC drivers".into())];
+
     for &name in databases {
         let database = &pipeline.databases[name];
         if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._- ".contains(&byte)) {
@@ -183,17 +187,20 @@ pub(crate) fn parameters(
                 "databases.{name}: a parameter of NiFi has letters, digits, `.`, `_`, `-` and blanks"
             ));
         }
+
         let warnings =
             if database.driver.is_some() { Vec::new() } else { read_url(pipeline, name)?.warnings };
         for warning in &warnings {
             cli::warn_with_hint(format!("databases.{name}.url: {}", warning.message), &warning.hint);
         }
+
         let url_secret = secret_reference(&database.url);
         if url_secret.is_some() && database.driver.is_some() {
             return Err(format!(
                 "databases.{name}.url: NiFi shows it to its users; write it in the document, and its secret in `password`"
             ));
         }
+
         let address =
             if url_secret.is_some() { None } else { Some(Connection::new(pipeline, name)?.address) };
         for (index, suffix) in ADDRESS_PARAMETERS.into_iter().enumerate() {
@@ -205,6 +212,7 @@ pub(crate) fn parameters(
                 format!("Database {name}: {suffix}"),
             ));
         }
+
         if has_password(pipeline, name) {
             parameters.push(parameter(
                 format!("{name}.password"),
@@ -214,6 +222,7 @@ pub(crate) fn parameters(
             ));
         }
     }
+
     if let Some(kafka @ Kafka { brokers, .. }) = &pipeline.kafka {
         parameters.push(parameter(
             "kafka.brokers".into(),
@@ -227,6 +236,7 @@ pub(crate) fn parameters(
             }));
         }
     }
+
     Ok(parameters)
 }
 
@@ -245,6 +255,7 @@ mod tests {
             jdbc("postgres://app@db/shop%26x?sslrootcert=/ca.crt"),
             "jdbc:postgresql://db:5432/shop%26x?sslmode=verify-full&sslrootcert=/ca.crt"
         );
+
         assert_eq!(jdbc("mysql://app@db/shop"), "jdbc:mariadb://db:3306/shop?sslMode=verify-full");
         assert_eq!(
             jdbc(
@@ -256,6 +267,7 @@ mod tests {
             jdbc("jdbc:mysql://a,b/shop?user=app&sslMode=REQUIRED&connectTimeout=2000"),
             "jdbc:mariadb:sequential://a:3306,b:3306/shop?sslMode=trust&connectTimeout=2000"
         );
+
         for url in [
             "postgres://app@localhost/shop?host=/run/pg",
             "postgres://app@db/shop?hostaddr=10.0.0.1",

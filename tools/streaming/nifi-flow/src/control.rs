@@ -53,6 +53,7 @@ pub(crate) fn wait_until_drained(
     let mut idle_polls = 0;
     let mut last_queued = Vec::new();
     let mut changed_at = Instant::now();
+
     api.wait_until("rows are still on their way", || {
         let mut queues = api.queues(group_id)?;
         queues.retain(|queue| !is_failure_queue(queue) && queue.flow_files_queued > 0);
@@ -69,6 +70,7 @@ pub(crate) fn wait_until_drained(
         {
             return Err(nifi::Error::Deadline(format!("the queues do not drain: {}", queued.join(", "))));
         }
+
         let is_active = !queues.is_empty() || api.processor_statuses(group_id)?.iter().any(is_busy);
         // Require two idle polls, because a `FlowFile` may be in transit between two queues.
         idle_polls = if is_active { 0 } else { idle_polls + 1 };
@@ -116,6 +118,7 @@ pub(crate) fn start_added_processors(
             && processor.has_state("STOPPED")
             && group_of(processor).is_some_and(|id| running_groups.contains(&id))
     };
+
     let mut added = Vec::new();
     api.wait_until("processors are being validated", || {
         added = api.processor_statuses(flow_id)?;
@@ -145,9 +148,11 @@ pub(crate) fn enable_and_validate(
     retry
         .run_if(|_| flow_id != group_id, || api.activate_services(flow_id, RunAction::Start))
         .context(context)?;
+
     let mut validation_errors = Vec::new();
     let has_invalid_service =
         service_components(api, flow_id).context(context)?.any(|service| service.is_invalid());
+
     // NiFi revalidates processors shortly after their services are enabled.
     let wait_result = api.wait_until("components are invalid", || {
         validation_errors = invalid_components(api, group_id)?;
@@ -158,6 +163,7 @@ pub(crate) fn enable_and_validate(
         // A service that is invalid itself never becomes enabled, so waiting is pointless.
         Ok(!is_validating && (has_invalid_service || !waits_for_service))
     });
+
     for (component, reason) in &validation_errors {
         cli::warn(format!("{context}: {component}: {reason}"));
     }
@@ -184,6 +190,7 @@ pub(crate) fn stop(server: &ServerArgs, name: &str, immediately: bool, out: &mut
             steps.done("drain")?;
         }
     }
+
     api.schedule_processors(&group_id, RunAction::Stop).context(&context)?;
     api.activate_services(&group_id, RunAction::Stop).context(&context)?;
     steps.done(&format!("stop {name}"))?;
@@ -206,6 +213,7 @@ pub(crate) fn status(server: &ServerArgs, name: &str, out: &mut Out) -> cli::Res
             .fix("nifi-flow start");
         findings.push(stopped_finding);
     }
+
     if !findings.iter().any(Finding::is_failing) {
         let mut running_finding =
             finding(name, "running", Status::Pass, Severity::Info, "all processors run without errors");
@@ -240,6 +248,7 @@ pub(crate) fn problem_findings(problem_findings: &[Violation], component_count: 
         pass_finding.current(format!("{component_count} components"));
         return vec![pass_finding];
     }
+
     let to_finding = |problem: &Violation| Finding {
         current: problem.actual.clone(),
         want: problem.expected.clone(),
@@ -260,9 +269,11 @@ pub(crate) fn collect_findings(
     for (component, reason) in invalid_components(api, group_id)? {
         findings.push(finding(&target_of(&component), "invalid", Status::Fail, Severity::High, &reason));
     }
+
     for queue in api.queues(group_id)? {
         let target = target_of(&format!("{} > {}", queue.source_name, queue.destination_name));
         let queued_count = queue.flow_files_queued;
+
         // The queue of a whole snapshot has room for only one.
         let is_full = queued_count > 1
             && queue.percent_use_count.max(queue.percent_use_bytes) >= Some(FULL_QUEUE_PERCENT);
@@ -281,6 +292,7 @@ pub(crate) fn collect_findings(
             findings.push(queue_finding);
         }
     }
+
     for bulletin in api.bulletins(group_id, after_bulletin_id)? {
         let is_error = bulletin_field(&bulletin, "level") == "ERROR";
         let (status, severity) =
@@ -297,5 +309,6 @@ pub(crate) fn collect_findings(
         bulletin_finding.current(bulletin_field(&bulletin, "timestamp"));
         findings.push(bulletin_finding);
     }
+
     Ok(findings)
 }

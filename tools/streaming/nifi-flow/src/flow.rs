@@ -69,6 +69,7 @@ pub(crate) fn render(
     if let Some(path) = kafka.login.as_ref().and_then(|login| login.ca_file.as_ref()) {
         cli::warn(format!("NiFi does not get {path}; its Java must trust the brokers' CA"));
     }
+
     let mut flow = ProcessGroup::new(version, &pipeline.name, RENDERED_COMMENT);
     let names_columns = sources.iter().any(|source| pipeline.graph().needs_column_headers(&source.to));
     let services = add_shared_services(&mut flow, kafka, names_columns);
@@ -89,6 +90,7 @@ pub(crate) fn render(
                 }
             }
         }
+
         let comment = format!("{} of database {name} to topic {}", source.table, source.to);
         let mut group = flow.new_child(&source.name, &comment, (0, index * 240));
         match source::add_processors(
@@ -103,6 +105,7 @@ pub(crate) fn render(
             Err(reason) => errors.push(format!("{}: {reason}", source.name)),
         }
     }
+
     let database_names: Vec<_> = pools_by_database.keys().copied().collect();
     let drivers =
         options.drivers.as_deref().or(pipeline.nifi.drivers.as_deref()).unwrap_or("/opt/nifi/drivers");
@@ -110,6 +113,7 @@ pub(crate) fn render(
         .iter()
         .filter(|_| options.record_clean.is_none())
         .flat_map(|source| clean_command::key_parameters(source));
+
     match connection::parameters(pipeline, &database_names, drivers) {
         Ok(parameters) if errors.is_empty() => {
             return Ok(flow.snapshot(&[parameters, key_parameters.collect()].concat()));
@@ -131,6 +135,7 @@ fn add_shared_services(flow: &mut ProcessGroup, kafka: &pipeline::Kafka, names_c
     if names_columns {
         writer_properties.push(("Schema Write Strategy", "full-schema-attribute".to_owned()));
     }
+
     let mut kafka_properties = vec![("bootstrap.servers", "#{kafka.brokers}".to_owned())];
     if kafka.has_login() {
         let setting_names = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];
@@ -139,6 +144,7 @@ fn add_shared_services(flow: &mut ProcessGroup, kafka: &pipeline::Kafka, names_c
         let protocol = if kafka.needs_tls() { "SSL" } else { "PLAINTEXT" };
         kafka_properties.push(("security.protocol", protocol.to_owned()));
     }
+
     Services {
         record_writer: flow.add_service(
             &component_type::JSON_RECORD_SET_WRITER,
@@ -181,9 +187,11 @@ impl RenderArgs {
             .filter(|step| !sources.iter().any(|source| source.name == **step))
             .map(|step| format!("there is no source `{step}` for NiFi; there are: {}", source_names()))
             .collect();
+
         if !unknown_step_errors.is_empty() {
             return Err(unknown_step_errors);
         }
+
         let is_selected = |source: &&Source| self.step.is_empty() || self.step.contains(&source.name);
         Ok(sources.into_iter().filter(is_selected).collect())
     }

@@ -149,6 +149,7 @@ impl Journal {
                 hash.len() == 12 && hash.bytes().all(|byte| byte.is_ascii_hexdigit())
             })
         };
+
         let mut files =
             self.completed_path.parent().and_then(|dir| dir.read_dir().ok()).into_iter().flatten().flatten();
         !self.completed_path.exists()
@@ -274,6 +275,7 @@ mod tests {
                 ..JournalEntry::default()
             })
             .unwrap();
+
         journal.finish(&completed_entry).unwrap();
         assert_eq!(last_apply(&b).unwrap().as_ref(), Some(&completed_entry));
 
@@ -283,10 +285,12 @@ mod tests {
             ..JournalEntry::default()
         };
         journal.begin(&pending_entry).unwrap();
+
         // Three cases: the apply failed, it was killed after the change, and another user changed the flow.
         assert_eq!(last_apply(&b).unwrap().as_ref(), Some(&completed_entry));
         assert_eq!(last_apply(&c).unwrap().as_ref(), Some(&pending_entry));
         assert_eq!(last_apply(&d).unwrap(), None);
+
         // A killed undo can be finished.
         assert_eq!(last_apply(&a).unwrap().as_ref(), Some(&completed_entry));
         // An apply resumes an interrupted one, so that undo reverts both.

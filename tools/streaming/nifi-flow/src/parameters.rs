@@ -48,6 +48,7 @@ impl Update {
                 new_parameter["value"] = SENSITIVE_VALUE_MASK.into();
             }
         }
+
         Some(update)
     }
 }
@@ -109,6 +110,7 @@ pub(crate) fn required_updates(
         SecretSelection::All => true,
     };
     let resolved_values = local_values(pipeline, |name| desired_parameters.contains_key(name), is_needed)?;
+
     let mut updates = Updates::new();
     for (name, parameter) in desired_parameters {
         let mut new_parameter = writable_fields(parameter);
@@ -120,6 +122,7 @@ pub(crate) fn required_updates(
         {
             new_parameter["value"] = SENSITIVE_VALUE_MASK.into();
         }
+
         let has_new_value = !new_parameter["value"].is_null()
             && (new_parameter["sensitive"] == true || new_parameter["value"] != *value(live_parameter(name)));
         if has_new_value || live_parameter(name).is_none() {
@@ -129,6 +132,7 @@ pub(crate) fn required_updates(
             );
         }
     }
+
     Ok(updates)
 }
 
@@ -156,6 +160,7 @@ fn local_values(
                 let password = server.password.filter(|_| is_needed(&password_parameter));
                 values_by_name.extend(password.map(|password| (password_parameter.clone(), password)));
             }
+
             values_by_name.extend(
                 connection::ADDRESS_PARAMETERS
                     .into_iter()
@@ -163,12 +168,14 @@ fn local_values(
                     .zip(address),
             );
         }
+
         if let Some(secret) = &database.password
             && is_needed(&password_parameter)
         {
             values_by_name.insert(password_parameter, cli::read_secret(secret)?);
         }
     }
+
     for (name, secret) in pipeline.sources.iter().flat_map(clean_command::hash_keys) {
         if is_used(&name) && is_needed(&name) {
             // As in record-clean, every byte but the line ends is part of the key.
@@ -177,6 +184,7 @@ fn local_values(
             values_by_name.insert(name, key.trim_end_matches(['\r', '\n']).to_owned());
         }
     }
+
     let security = pipeline.kafka.as_ref().and_then(|kafka| kafka.security.as_ref());
     if let Some(secret) = security
         && is_needed("kafka.security.protocol")
@@ -185,6 +193,7 @@ fn local_values(
         values_by_name
             .extend(connection::parse_kafka_security(&cli::read_secret(secret)?).map_err(to_error)?);
     }
+
     let login = pipeline.kafka.as_ref().and_then(|kafka| kafka.login.as_ref());
     if let Some(login) = login
         && is_needed("kafka.security.protocol")

@@ -69,6 +69,7 @@ impl<'a> Reconciler<'a> {
         let mut desired_flow = flow::render(&pipeline, options, &version)
             .map_err(|errors| Error::invalid_all(format!("rendering {}", pipeline.name), errors))?;
         api.adapt_property_names(&mut desired_flow).context(server.error_context())?;
+
         let (parent_id, group) =
             api.find_group(server.parent_group.as_deref(), &pipeline.name).context(server.error_context())?;
         let defaults = PropertyDefaults::default();
@@ -97,6 +98,7 @@ impl<'a> Reconciler<'a> {
             let snapshot = self.api.snapshot(&group).context(&context)?;
             self.group = Some((group, snapshot));
         }
+
         Ok(())
     }
 
@@ -136,10 +138,12 @@ impl<'a> Reconciler<'a> {
             self.parameter_context.as_ref(),
             secrets,
         )?;
+
         let mut findings = Vec::new();
         if self.group.as_ref().is_some_and(|(_, live)| !flow::is_rendered_for(live, name)) {
             findings.push(FOREIGN_GROUP_RULE.pass_if(name, false));
         }
+
         let flow = self.with_manual_changes(&self.desired_flow).unwrap_or_else(|finding| {
             findings.push(*finding);
             self.desired_flow.clone()
@@ -156,6 +160,7 @@ impl<'a> Reconciler<'a> {
         let overwritten_parameters =
             parameters.iter().filter(|(_, update)| !parameters::value(update.before.as_ref()).is_null());
         let overwritten_parameters: Vec<_> = overwritten_parameters.map(|(name, _)| name.as_str()).collect();
+
         if is_foreign && !overwritten_parameters.is_empty() {
             findings.push(
                 FOREIGN_CONTEXT_RULE
@@ -177,6 +182,7 @@ impl<'a> Reconciler<'a> {
             {
                 continue;
             }
+
             if parameters::holds_secret(live_parameter) {
                 findings.push(
                     LEFT_OVER_SECRET_RULE.finding(&format!("parameter {parameter} of {name}"), Status::Warn),
@@ -188,6 +194,7 @@ impl<'a> Reconciler<'a> {
                 );
             }
         }
+
         Ok(Plan { flow, parameters, findings })
     }
 
@@ -204,6 +211,7 @@ impl<'a> Reconciler<'a> {
                 texts_by_group.entry(group_path(name)).or_default()[side] += &format!("{name}: {value}\n");
             }
         }
+
         let name = &self.pipeline.name;
         let flow_changes = texts_by_group
             .into_iter()
@@ -222,6 +230,7 @@ impl<'a> Reconciler<'a> {
             );
             display_values[1].extend(after.map(|text| (name.clone(), text)));
         }
+
         change_record(
             format!("parameters of {}", self.pipeline.name),
             &format_settings(&display_values[0]),
@@ -253,9 +262,11 @@ impl<'a> Reconciler<'a> {
             desired_settings.extend(to_setting(update.after.as_ref()));
             live_settings.extend(to_setting(update.before.as_ref()));
         }
+
         let mut paths: Vec<_> = desired_settings.keys().chain(live_settings.keys()).collect();
         paths.sort();
         paths.dedup();
+
         let mut is_equal =
             out.emit_findings(plan.findings.iter().filter(|finding| finding.is_failing()))? == Answer::Yes;
         for path in paths.into_iter().filter(|path| desired_settings.get(*path) != live_settings.get(*path)) {
@@ -277,6 +288,7 @@ impl<'a> Reconciler<'a> {
         if out.emit_findings(&plan.findings)? == Answer::No {
             return Ok(Answer::No);
         }
+
         let changes = self.changes(&plan);
         let journal = Journal::new(journal_dir, &self.pipeline.name, &self.parent_id);
         let url = self.server.url();
@@ -284,6 +296,7 @@ impl<'a> Reconciler<'a> {
         if changes.is_empty() && unfinished_apply.is_none() {
             return Ok(Answer::Yes);
         }
+
         let mut entry = unfinished_apply.unwrap_or_else(|| JournalEntry {
             before: self.group.as_ref().map(|(_, live)| nifi::rendered_part(live)),
             had_parameters: self.parameter_context.is_some(),
@@ -296,12 +309,14 @@ impl<'a> Reconciler<'a> {
             let desired_flow = self.desired_flow.clone();
             self.converge(&desired_flow, &plan.parameters)?;
         }
+
         entry.after = self.live_state().settings;
         entry.pending_flow = None;
         journal.finish(&entry)?;
         for change in &changes {
             out.emit(change)?;
         }
+
         let remaining_changes = self.changes(&self.build_plan(SecretSelection::Missing)?);
         out.emit_findings(
             remaining_changes.iter().map(|change| INEFFECTIVE_CHANGE_RULE.pass_if(&change.target, false)),
@@ -314,6 +329,7 @@ impl<'a> Reconciler<'a> {
         let context = format!("changing {}", self.pipeline.name);
         let had_context = self.parameter_context.is_some();
         self.write_parameters(updates, |update| update.after.is_some())?;
+
         let group = if let Some(group) = self.group_id() {
             let merged_flow =
                 self.with_manual_changes(flow).map_err(|finding| Error::invalid(&context, finding.why))?;
@@ -343,6 +359,7 @@ impl<'a> Reconciler<'a> {
         if requests.is_empty() {
             return Ok(());
         }
+
         let Some(context) = self.parameter_context.as_ref() else {
             return Ok(());
         };
@@ -361,6 +378,7 @@ impl<'a> Reconciler<'a> {
             StepReporter::new(out).failed("undo", code)?;
             Ok(Answer::No)
         };
+
         let options_hint = "give undo the same --url and --parent-group as apply";
         if journal.is_only_for_other_parents() {
             return refuse(
@@ -369,6 +387,7 @@ impl<'a> Reconciler<'a> {
                 options_hint,
             );
         }
+
         let Some(entry) = journal.last_apply(&self.live_state())? else {
             return refuse(
                 "changed_since",
@@ -380,6 +399,7 @@ impl<'a> Reconciler<'a> {
             let reason = format!("the last apply changed {}", entry.url.unwrap_or_default());
             return refuse("other-target", &reason, options_hint);
         }
+
         let added_components = match (&entry.before, &self.group) {
             (Some(before), _) => self.with_manual_changes(before).err().and_then(|finding| finding.current),
             (None, Some((_, live))) => Some(nifi::added_components(&live["flowContents"]).join(", ")),
@@ -409,6 +429,7 @@ impl<'a> Reconciler<'a> {
             }
             None => self.remove_group(entry.had_parameters, &reverts)?,
         }
+
         let live_state = self.live_state();
         let flow_change = change_record(
             name.clone(),
@@ -418,6 +439,7 @@ impl<'a> Reconciler<'a> {
         for change in flow_change.into_iter().chain(self.parameter_change(&reverts)) {
             out.emit(&change)?;
         }
+
         let restored_flow = entry
             .before
             .as_ref()
@@ -427,6 +449,7 @@ impl<'a> Reconciler<'a> {
         {
             return out.emit_findings([INEFFECTIVE_CHANGE_RULE.pass_if(&name, false)]);
         }
+
         journal.discard(&entry)?;
         Ok(Answer::Yes)
     }
@@ -439,6 +462,7 @@ impl<'a> Reconciler<'a> {
             self.api.delete_group(&group).context(&error_context)?;
             self.reload(None)?;
         }
+
         let Some(context) =
             self.parameter_context.as_ref().filter(|_| self.other_users_of_context().is_empty())
         else {
@@ -447,6 +471,7 @@ impl<'a> Reconciler<'a> {
         if had_context || !context.parameters.values().all(parameters::is_rendered) {
             return self.write_parameters(reverts, |_| true);
         }
+
         self.api.delete_parameter_context(&context.id).context(&error_context)?;
         self.reload(None)
     }
@@ -463,6 +488,7 @@ fn change_record(target: String, old: &str, new: &str) -> Option<Change> {
         (_, "") => Action::Delete,
         _ => Action::Update,
     };
+
     let sha256 = |text: &str| if text.is_empty() { None } else { Some(files::sha256_hex(text.as_bytes())) };
     let diff = similar::TextDiff::from_lines(old, new).unified_diff().context_radius(0).to_string();
     let before_sha256 = sha256(old);

@@ -26,6 +26,7 @@ pub(crate) fn run(server: &ServerArgs, name: &str, step: Option<&str>, out: &mut
     let group_id = group_id
         .ok_or_else(|| Error::invalid(&context, "no such source").hint("nifi-flow apply creates it"))?;
     let processors = api.processor_statuses(&group_id).context(&context)?;
+
     // The other processors still run after an interrupted run.
     if processors.iter().any(|processor| is_reader(processor) && processor.has_state("RUNNING")) {
         return Err(Error::invalid(context, "it is already running").hint("run nifi-flow stop first"));
@@ -33,6 +34,7 @@ pub(crate) fn run(server: &ServerArgs, name: &str, step: Option<&str>, out: &mut
     if !enable_and_validate(&api, &flow_id, &group_id, &context)? {
         return Ok(Answer::No);
     }
+
     // Bulletins that exist already do not belong to this run.
     let old_bulletins = api.bulletins(&group_id, None).context(&context)?;
     let last_bulletin_id =
@@ -43,6 +45,7 @@ pub(crate) fn run(server: &ServerArgs, name: &str, step: Option<&str>, out: &mut
     if result.is_ok() {
         steps.done(&format!("run {name}"))?;
     }
+
     let findings =
         collect_findings(&api.stopped_by(&stop), &group_id, &name, Some(last_bulletin_id)).context(&context);
     let answer = findings.and_then(|findings| {
@@ -82,10 +85,12 @@ fn read_tables(
     if processors.iter().any(|processor| processor.has_state("RUNNING")) {
         api.schedule_processors(group_id, RunAction::Stop)?;
     }
+
     // A processor that was stopped may still have active threads.
     api.wait_until("processors are still at work", || {
         Ok(!api.processor_statuses(group_id)?.iter().any(is_busy))
     })?;
+
     let (sources, downstream_processors): (Vec<_>, Vec<_>) =
         processors.iter().partition(|processor| is_reader(processor));
     for processor in downstream_processors {
@@ -99,6 +104,7 @@ fn read_tables(
     for processor in sources {
         api.set_run_status(processor, "RUN_ONCE")?;
     }
+
     api.wait_until("tables are still being read", || {
         let statuses = api.processor_statuses(group_id)?;
         let is_done = |processor: &ProcessorEntity| processor.has_state("STOPPED") && !is_busy(processor);
@@ -131,15 +137,18 @@ mod tests {
                 }
                 line.clear();
             }
+
             if content_length > 0 {
                 let mut body = vec![0; content_length];
                 stream.read_exact(&mut body).unwrap();
                 bodies.send(String::from_utf8(body).unwrap()).unwrap();
                 active_threads = 0;
             }
+
             let status = json!({"aggregateSnapshot": {"activeThreadCount": active_threads}});
             let response = json!({"processors": [{"id": "p", "status": status}]}).to_string();
             let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}", response.len());
+
             // The client may have disconnected.
             let _ = write!(stream.get_mut(), "{head}\r\n\r\n{response}");
         }
@@ -151,6 +160,7 @@ mod tests {
         let url = format!("http://{}", listener.local_addr().unwrap());
         let (sender, bodies) = channel();
         std::thread::spawn(move || serve(&listener, &sender));
+
         let started_at = Instant::now();
         let client = http_client::Client::new(&http_client::Options::default()).unwrap();
         let api = Api::new(client, &url, started_at + Duration::from_mins(1));

@@ -51,10 +51,12 @@ impl ServerArgs {
         let (Some(user), Some(password)) = (&self.user, &self.password) else {
             return self.client(self.token_file.as_deref().map(http_options::token_file), deadline);
         };
+
         let context = format!("logging in to {}", self.url);
         if !self.url().starts_with("https:") {
             return Err(Error::invalid(context, "NiFi takes a password only over HTTPS"));
         }
+
         let token =
             self.client(None, deadline)?.log_in(user, &cli::read_secret(password)?).context(context)?;
         self.client(Some(Token::Text(token)), deadline)

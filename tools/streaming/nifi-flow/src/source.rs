@@ -128,6 +128,7 @@ impl<'a> ProcessorChain<'a> {
         if !failures.is_empty() {
             self.group.connect(&node, failures, &self.failure_funnel);
         }
+
         self.last_output = Some((node.clone(), outputs));
         node
     }
@@ -180,6 +181,7 @@ pub(crate) fn add_processors(
             marks::add_mark_lines(&mut chain);
             add_cleaning_processors(&mut chain, source);
         }
+
         publish::add_size_check(&mut chain, &target);
         marks::add_messages(&mut chain, &stream, key);
         publish::add_message_publisher(&mut chain, &target);
@@ -256,6 +258,7 @@ fn add_line_operation(chain: &mut ProcessorChain, name: &str, reason: String, op
             route_text_properties("Contains Regular Expression"),
         )
     };
+
     match operation {
         LineOperation::Reject(regex) => {
             let node = chain.push(route_processor(regex, &["original"]), &["unmatched"], &[]);
@@ -286,6 +289,7 @@ fn add_record_clean(chain: &mut ProcessorChain, command: &CleanCommand) {
         ..new_processor(&component_type::EXECUTE_STREAM_COMMAND, "Clean", properties())
     };
     let clean_processor = chain.push(clean_processor, &["output stream"], &["nonzero status"]);
+
     let reject_processor = Processor {
         dynamic_properties: command.properties("exec \"$@\" --redact --reject /dev/fd/3 3>&1 >/dev/null"),
         auto_terminated: &["original"],
@@ -295,6 +299,7 @@ fn add_record_clean(chain: &mut ProcessorChain, command: &CleanCommand) {
     };
     let reject_processor = chain.group.add_processor(reject_processor);
     chain.group.connect(&clean_processor, &["original"], &reject_processor);
+
     chain.group.connect(&reject_processor, &["nonzero status"], &chain.failure_funnel);
 
     let position = (COLUMN_SPACING, chain.next_y);
@@ -328,6 +333,7 @@ mod tests {
             "clean[0].require".to_owned(),
             LineOperation::Reject("a".to_owned()),
         );
+
         let services = Services { record_writer: "rows".to_owned(), kafka: "kafka".to_owned() };
         let pipeline = pipeline::parse("{version: 1, name: shop, topics: {}}").unwrap();
         publish::add_reject_publisher(
@@ -335,6 +341,7 @@ mod tests {
             &Target::new(&pipeline, "V.reject".into(), &services.kafka, "shop.s"),
             "shop.s",
         );
+
         let flow = group.snapshot(&[]);
         let properties = |index: usize| &flow["flowContents"]["processors"][index]["properties"];
         assert_eq!(properties(0)["Routing Strategy"], "Route to each matching Property Name");

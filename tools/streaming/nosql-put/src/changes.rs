@@ -180,6 +180,7 @@ impl<'a> StoreTarget<'a> {
             if held_number >= batch.number || !is_checked && held_number < batch.previous_number() {
                 return Ok(());
             }
+
             state.record_batch(&batch.stream, batch.number);
             if let Some(tracked) = &mut self.tracked {
                 tracked.state.set_log(&Stamp::default(), &state);
@@ -267,6 +268,7 @@ impl<'a> StoreTarget<'a> {
             }
             self.store.put(batch, &mut outcomes)?;
         }
+
         self.store.flush(&mut outcomes)?;
         for (item, error) in outcomes.rejected {
             if item.message.is_none() {
@@ -276,6 +278,7 @@ impl<'a> StoreTarget<'a> {
             self.refused_count += 1;
             self.rejects.reject_item(&item, error)?;
         }
+
         let has_conflict = outcomes.unchanged + outcomes.stale > 0;
         self.conflict_count += u32::from(has_conflict);
         if self.conflict_count > MAX_CONFLICTS {
@@ -315,6 +318,7 @@ impl<'a> StoreTarget<'a> {
                 return Err(Error::unavailable(self.store.context(), reason));
             }
         }
+
         Ok(())
     }
 
@@ -375,6 +379,7 @@ impl Target for StoreTarget<'_> {
         self.read(base_keys, true)?;
         let other_keys: Vec<_> = keys.iter().filter(|key| !self.found.contains_key(key)).cloned().collect();
         self.read(&other_keys, false)?;
+
         let stored = |(key, found): (&RowKey, &Found)| {
             let item_version = found.version.ok_or_else(|| self.foreign(key))?;
             let Some(version) = self.version(found)? else {
@@ -410,12 +415,14 @@ impl Target for StoreTarget<'_> {
                 let base_row = self.found.get(&base_key).and_then(|found| found.row.as_deref());
                 row.json = copy_columns(&row.json, base_row.unwrap_or_default(), &columns).into();
             }
+
             let next_version = self.next_version(&key);
             let row = row.as_ref().map(|row| &*row.json);
             let item =
                 Item::from_change(key, next_version, self.position(&version, Some(&line)), row, Some(&line));
             if is_moved { &mut moved_items } else { &mut first_items }.push(item);
         }
+
         // After a crash, a row that is found by its key at the source must not be under two keys.
         first_items.sort_by_key(|item| item.row.is_some());
         Ok(self.put(first_items)? && self.put(moved_items)?)

@@ -36,6 +36,7 @@ impl SinkConfig {
         if !graph.has_marks(topic) {
             return None;
         }
+
         Some(MarkedTopic {
             name: topic.clone(),
             has_unique_keys: graph.storage(topic) != Storage::Append,
@@ -58,10 +59,12 @@ impl SinkConfig {
                 step: None,
             },
         };
+
         config.version_field = args.version_field.clone().or(config.version_field);
         if args.sentinel_password.is_some() && config.kind != StoreKind::Redis {
             return Err(Error::invalid("reading arguments", "--sentinel-password is only for Redis"));
         }
+
         if let Some(url_text) = config.url.take() {
             config.url = Some(match url_text.split_once(':') {
                 Some(("env" | "file", _)) => {
@@ -74,6 +77,7 @@ impl SinkConfig {
                 _ => url_text,
             });
         }
+
         if let Some(secret) = &args.password {
             config.password = Some(cli::read_secret(secret)?);
         }
@@ -93,6 +97,7 @@ fn from_pipeline(document: &Input, step: &str) -> cli::Result<SinkConfig> {
         NosqlKind::Dynamodb => StoreKind::Dynamodb,
         NosqlKind::Mongo => StoreKind::Mongo,
     };
+
     Ok(SinkConfig {
         step: Some((pipeline, nosql.clone())),
         kind,

@@ -24,6 +24,7 @@ pub(crate) fn open_redis(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal
     let mut endpoint =
         Endpoint::parse(url, overrides).map_err(|reason| Error::invalid(URL_CONTEXT, reason))?;
     endpoint.warnings.iter().for_each(cli::warn);
+
     let mut tls_config = None;
     if let Some(in_url) = endpoint.tls.take() {
         // The options replace the URL's trust, or its client certificate, as a whole.
@@ -39,6 +40,7 @@ pub(crate) fn open_redis(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal
         let client_config = connection::tls::client_config(&tls.trust()?, tls.identity()?.as_ref());
         tls_config = Some(Arc::new(client_config.context("setting up TLS")?));
     }
+
     Redis::open(endpoint, tls_config, &config.table, stop)
 }
 
@@ -49,6 +51,7 @@ pub(crate) fn open_mongo(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal
         return Err(Error::invalid("reading arguments", "MongoDB's driver cannot pin a certificate")
             .hint("give the certificate, or its CA, with --ca-file"));
     }
+
     // That checks the CA file, and warns of --insecure.
     tls.trust()?;
     let overrides = ::mongo::Overrides {

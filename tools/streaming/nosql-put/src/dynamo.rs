@@ -170,6 +170,7 @@ impl Dynamo {
         if let Some(code) = error.retry_reason() {
             return CallError::Transient(code, error.to_string(), error.retry_after);
         }
+
         match &*error.code {
             "ConditionalCheckFailedException" => CallError::ConditionFailed(error.body["Item"].take()),
             "ValidationException" | "ItemCollectionSizeLimitExceededException" => {
@@ -194,6 +195,7 @@ impl Dynamo {
         };
         let key_parts =
             [(Some(&self.partition_key), Some(&item.pk)), (self.sort_key.as_ref(), item.sk.as_ref())];
+
         for (key_attribute, key) in
             key_parts.into_iter().filter_map(|(key_attribute, key)| key_attribute.zip(key))
         {
@@ -207,6 +209,7 @@ impl Dynamo {
             size_bytes += key_attribute.name.len() + key.text().len();
             attributes.insert(key_attribute.name.clone(), key_value);
         }
+
         attributes.insert(VERSION_ATTRIBUTE.to_owned(), json!({"N": item.version.to_string()}));
         if let Some(position) = &item.position
             && attributes.insert(POSITION_ATTRIBUTE.to_owned(), json!({"S": position})).is_some()
@@ -232,6 +235,7 @@ impl Dynamo {
             "ExpressionAttributeValues": {":v": {"N": item.version.to_string()}},
             "ReturnValuesOnConditionCheckFailure": "ALL_OLD",
         });
+
         match self.call("PutItem", &body) {
             Ok(_) => PutOutcome::Written,
             Err(CallError::ConditionFailed(existing)) => {
@@ -323,6 +327,7 @@ impl Dynamo {
             let mut transient_error = None;
             let mut fatal_error = None;
             let pending_count = pending_items.len();
+
             for (item, outcome) in pending_items.into_iter().zip(put_outcomes) {
                 match outcome {
                     None => retry_items.push(item),
@@ -341,12 +346,14 @@ impl Dynamo {
                     Some(PutOutcome::Failed(error)) => fatal_error = Some(error),
                 }
             }
+
             if let Some(error) = fatal_error {
                 return Err(error);
             }
             if retry_items.len() < pending_count {
                 self.backoff.reset();
             }
+
             if let Some((code, reason, retry_after)) = transient_error {
                 if code == "throttled" {
                     self.concurrency = (self.concurrency / 2).max(1);
@@ -357,6 +364,7 @@ impl Dynamo {
             }
             pending_items = retry_items;
         }
+
         Ok(())
     }
 }
@@ -393,6 +401,7 @@ fn parse_key_schema(
             None => Err(format!("the response to DescribeTable does not define the key {name}")),
         }
     };
+
     let partition_key =
         find_key("HASH", &config.pk, 2048)?.ok_or("the response to DescribeTable has no key")?;
     let sort_key = find_key("RANGE", config.sk.as_deref().unwrap_or_default(), 1024)?;
@@ -436,6 +445,7 @@ fn encode_row(row: &[u8], size: &mut usize) -> Result<Map<String, Value>, RowErr
             .map_err(|error| RowError { field: error.field.or(Some(name.clone())), ..error })?;
         attributes.insert(name, value);
     }
+
     Ok(attributes)
 }
 
@@ -446,6 +456,7 @@ fn encode_value(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value,
     if depth > MAX_NESTING_DEPTH {
         return Err(RowError { rule: Some("size"), ..RowError::whole_row("nested deeper than 32 levels") });
     }
+
     *size += 1;
     Ok(match json_text.as_bytes().first() {
         Some(b'{') => {
@@ -489,6 +500,7 @@ fn encode_number(text: &str) -> Result<Value, RowError> {
     if !(-130..=125).contains(&(powers.end - 1)) {
         return Err(invalid_number("not between 1e-130 and 1e126"));
     }
+
     Ok(json!({"N": text}))
 }
 
@@ -527,6 +539,7 @@ mod tests {
             let error = encode(row).unwrap_err();
             assert_eq!((error.0.as_deref(), error.1), (Some(field), Some(rule)), "{row}");
         }
+
         for valid in ["1e125", "1e-130", "123e123", "1230000000000000000000000000000000000000000"] {
             assert!(encode(&format!("{{\"x\":{valid}}}")).is_ok(), "{valid}");
         }
@@ -540,6 +553,7 @@ mod tests {
             sk: sk.map(str::to_owned),
             ..SinkConfig::default()
         };
+
         let table = json!({
             "KeySchema": [{"AttributeName": "k", "KeyType": "HASH"}, {"AttributeName": "s", "KeyType": "RANGE"}],
             "AttributeDefinitions": [{"AttributeName": "s", "AttributeType": "N"}, {"AttributeName": "k", "AttributeType": "S"}],
@@ -548,6 +562,7 @@ mod tests {
         let (partition_key, sort_key) = parse_key_schema(&table, &config(Some("at"))).unwrap();
         assert_eq!(partition_key.encode(&Key::Number("1.50".into())).unwrap(), json!({"S": "1.50"}));
         assert!(partition_key.encode(&Key::Text("x".repeat(2049))).is_err());
+
         let sort_key = sort_key.unwrap();
         assert_eq!(sort_key.encode(&Key::Number("7".into())).unwrap(), json!({"N": "7"}));
         assert_eq!(sort_key.encode(&Key::Ambiguous("7".into())).unwrap(), json!({"N": "7"}));

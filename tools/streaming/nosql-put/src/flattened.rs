@@ -56,6 +56,7 @@ pub(crate) fn versioned_item(
         Ok(item) => with_line(item, line),
         Err(error) => return Ok(Err(error)),
     };
+
     let stored = store.fetch(&[item.key()], true)?.pop().flatten().unwrap_or_default();
     let stored_row = if stored.is_deleted { None } else { stored.row };
     match (change.after, stored_row) {
@@ -76,6 +77,7 @@ pub(crate) fn versioned_item(
             return Ok(Err(RowError::field(&change.unchanged[0], "unchanged", reason)));
         }
     }
+
     Ok(Ok(item))
 }
 

@@ -133,6 +133,7 @@ impl ItemParser {
         for path in [Some(pk), sk, version].into_iter().flatten() {
             plain_fields.add_path(path)?;
         }
+
         let mut field_selector = FieldSelector::new();
         let mut register = |path: &str| Ok((path.to_owned(), field_selector.select(path)?));
         let pk = register(pk)?;
@@ -160,6 +161,7 @@ impl ItemParser {
                 name_checker.add_field(option, path)
             };
         }
+
         name_checker
     }
 
@@ -212,6 +214,7 @@ impl ItemParser {
                 }
             }
         }
+
         let pk = parse_source_key(&self.pk.0, values[self.pk.1])?;
         let sk = self.sk.as_ref().map(|(name, index)| parse_source_key(name, values[*index])).transpose()?;
         Ok(RowKey { pk, sk })
@@ -273,6 +276,7 @@ impl ItemParser {
         if key.starts_with('{') {
             return self.parse_change_key([Some(key), None]).map_err(|error| invalid_key(&error.message));
         }
+
         let (pk, sk) = if self.sk.is_some() {
             let pair = parse_composite_key(key).ok_or_else(|| {
                 invalid_key("a tombstone's key is a list of both parts of the key, or an object with them")
@@ -289,6 +293,7 @@ impl ItemParser {
         if pk.text().is_empty() {
             return Err(invalid_key("empty"));
         }
+
         Ok(RowKey { pk, sk })
     }
 
@@ -300,6 +305,7 @@ impl ItemParser {
         self.field_selector
             .extract(row, &mut field_values)
             .map_err(|error| RowError::whole_row(error.to_string()))?;
+
         let pk = parse_key(&self.pk.0, field_values[self.pk.1])?;
         let sk = self.sk.as_ref().map(|(name, index)| parse_key(name, field_values[*index])).transpose()?;
         let version = match (&self.version, offset) {
@@ -420,6 +426,7 @@ mod tests {
             put_item.source_line().starts_with(b"{\"record\":\"message\","),
             "the complete message is kept for the reject file"
         );
+
         for key in [r#""x""#, r#""\"x\"""#, r#""{\"id\":\"x\"}""#] {
             let message_json = format!(
                 r#"{{"record":"message","topic":"P","partition":0,"offset":13,"key":{key},"value":null}}"#
@@ -432,6 +439,7 @@ mod tests {
                 "{key}"
             );
         }
+
         assert!(parse_message(r#"{"record":"message","value":{"id":"x"}}"#).is_err());
         assert!(parse_message(r#"{"record":"message","offset":1,"value":null}"#).is_err());
     }
@@ -446,6 +454,7 @@ mod tests {
                 .map(|item| (item.pk, item.sk))
                 .map_err(|error| error.message)
         };
+
         assert_eq!(tombstone(None, r#""5""#), Ok((Key::Ambiguous("5".into()), None)));
         assert_eq!(tombstone(None, r#""007""#), Ok((Key::Text("007".into()), None)));
         assert_eq!(

@@ -57,6 +57,7 @@ impl Counts {
                 "use a version that grows with every change, such as a counter",
             );
         }
+
         if self.substituted_rows > 0 && has_reject_file {
             cli::warn(format!(
                 "{} rows have a substitute; their originals are among the bad rows",
@@ -220,6 +221,7 @@ impl<'a> Loader<'a> {
         if let Some((number, bytes)) = first_line {
             self.process_line(&Line { bytes: &bytes, number, offset: 0, length_bytes: bytes.len() as u64 })?;
         }
+
         loop {
             while let Some(line) = lines.next_line() {
                 self.process_line(&line)?;
@@ -232,12 +234,14 @@ impl<'a> Loader<'a> {
                 break;
             }
         }
+
         if let Some(line) = lines.unterminated_line() {
             self.process_line(&line)?;
         }
         if self.follows_changes != Some(true) {
             cli::warn_missing_fields(lines.name_checker());
         }
+
         self.flush(true)?;
         self.rejects.destinations.sync()?;
         self.record_batch()
@@ -261,6 +265,7 @@ impl<'a> Loader<'a> {
         if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
+
         self.counts.read_rows += 1;
         if line.is_too_long() {
             return self.reject(line, RowError::whole_row("longer than 16 MiB"));
@@ -284,6 +289,7 @@ impl<'a> Loader<'a> {
         };
         let is_plain =
             item.as_ref().is_ok_and(|item| item.row.as_deref().is_some_and(|row| !has_marker(row)));
+
         if !self.is_keyed_by_envelope && (!is_plain || self.merges_plain_row(line)?) {
             match self.decode(line)? {
                 Decoded::Plain => {}
@@ -314,6 +320,7 @@ impl<'a> Loader<'a> {
                 return self.reject(line, error);
             }
         }
+
         if self.store.is_batch_full(self.batch.len(), self.batch_bytes) { self.send_batch() } else { Ok(()) }
     }
 
@@ -361,6 +368,7 @@ impl<'a> Loader<'a> {
             Ok(None) => return Ok(Decoded::Plain),
             Err(error) => return Ok(Decoded::Item(Err(RowError::whole_row(error.to_string())))),
         };
+
         // The other half of a key change may need the row.
         let starts_changes =
             |parser: &ItemParser| !parser.has_version_field() && changed_keys(line.bytes).is_some();
@@ -392,9 +400,11 @@ impl<'a> Loader<'a> {
             self.merger.counts(0).unchanged += 1;
             return Ok(());
         }
+
         self.read_state()?;
         self.follows_changes = Some(true);
         self.set_merging(true)?;
+
         let starts_anew = match &event {
             Event::Truncate(truncate) => !truncate.is_partition,
             // A snapshot of db-extract is one batch, and has no time.
@@ -407,6 +417,7 @@ impl<'a> Loader<'a> {
         {
             self.with_target(|target, _, _| target.check_batch(&batch))?;
         }
+
         let source = change_merge::Line { input: 0, number: line.number, text: line.bytes.into() };
         let result = match event {
             Event::Row(change) => self.push_change(change, source)?,
@@ -421,6 +432,7 @@ impl<'a> Loader<'a> {
             })?),
             Event::Ignored => Ok(()),
         };
+
         match result {
             Err(error) => self.reject(line, error),
             Ok(()) if self.merger.is_full() || self.guard.is_full() => self.flush(false),
@@ -438,6 +450,7 @@ impl<'a> Loader<'a> {
             self.guard.push_change(&mut self.merger, change, [None, None], line);
             return Ok(Ok(()));
         }
+
         let mut parse_keys = || {
             let before = change.before.as_deref();
             let after = change.after.as_deref();
@@ -449,6 +462,7 @@ impl<'a> Loader<'a> {
             }
             Ok((key, old_key, row))
         };
+
         let (key, old_key, row) = match parse_keys() {
             Ok(parsed) => parsed,
             Err(error) => return Ok(Err(error)),
@@ -460,6 +474,7 @@ impl<'a> Loader<'a> {
         if self.has_message_input && change.position.is_message_offset() {
             self.partitions.record(&key, &line.text);
         }
+
         self.guard.push_change(&mut self.merger, change, [Some(key), Some(old_key)], line);
         Ok(Ok(()))
     }
@@ -569,6 +584,7 @@ impl<'a> Loader<'a> {
             return Err(Error::invalid(&self.rejects.context, reason)
                 .hint("it came from another partition or topic; use --version-field, or another --table"));
         }
+
         Ok(())
     }
 
@@ -601,6 +617,7 @@ impl<'a> Loader<'a> {
         if self.merger.is_empty() {
             self.partitions.clear();
         }
+
         self.linger.reset();
         result?;
         self.rejects.publish()
@@ -677,6 +694,7 @@ mod tests {
             rejects,
             Source::default(),
         );
+
         let row = format!(r#"{{"id":1,"v":1,"x":"{}"}}"#, "x".repeat(1 << 20));
         for number in 1..=9 {
             let bytes = row.as_bytes();

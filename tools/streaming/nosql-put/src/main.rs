@@ -307,9 +307,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let rejects = Rejects::new(context, open_rejects(&config, args, &stop)?);
     let mut loader = Loader::new(parser, args.messages, &mut *store, rejects, read_source(&config, args)?);
     let load_result = loader.load_all(first_line, lines);
+
     let counts = loader.into_counts();
     let counts = if load_result.is_err() { counts.confirmed_only() } else { counts };
     counts.log(args.rejects.is_enabled() || config.step.is_some());
+
     let metrics_result = args.metrics.write(&counts.metrics());
     load_result
         .and(metrics_result)
@@ -329,6 +331,7 @@ fn dump(store: &mut dyn Store, has_sk: bool, out: &mut Out) -> cli::Result {
             }
         }
     }
+
     Ok(cli::Answer::Yes)
 }
 

@@ -83,6 +83,7 @@ impl Mongo {
         })?;
         let backoff = Backoff::new(stop);
         let client = Client::connect(target, database, stop);
+
         backoff.check_stop(&context)?;
         let mut mongo = Self {
             client: client.map_err(|error| match (&error, to_cli_error(&context, &error)) {
@@ -108,6 +109,7 @@ impl Mongo {
         if mongo.write_concern != rawdoc! { "w": "majority" } {
             mongo.check_write_concern()?;
         }
+
         Ok(mongo)
     }
 
@@ -171,6 +173,7 @@ impl Mongo {
         let collection = self.collection.as_str();
         let concern = self.write_concern.clone();
         let encodings = items.iter().map(|encoded| &encoded.encoding);
+
         match kind {
             WriteCommand::Insert => {
                 let documents: RawArrayBuf = encodings.map(|encoding| &encoding.document).collect();
@@ -251,6 +254,7 @@ impl Mongo {
                 }
             }
         }
+
         self.most_keys_existed = remaining_items.len() * 2 > item_count;
         self.queue_retries(transient_failures, &mut remaining_items)?;
         Ok(remaining_items)
@@ -281,11 +285,13 @@ impl Mongo {
                 Some(Some(_)) => outcomes.stale += 1,
             }
         }
+
         outcomes.unchanged += equal_items.len() as u64;
         outcomes.tied += self.count_differing(&equal_items)?;
         if newer_items.is_empty() {
             return Ok(retry_items);
         }
+
         let mut transient_failures = Vec::new();
         for WrittenBatch { items, all_matched } in
             self.bulk_write(WriteCommand::Update, newer_items, outcomes)?
@@ -300,6 +306,7 @@ impl Mongo {
                 }
             }
         }
+
         self.queue_retries(transient_failures, &mut retry_items)?;
         Ok(retry_items)
     }
@@ -315,6 +322,7 @@ impl Mongo {
             "batchSize": i64::try_from(items.len()).unwrap_or(i64::MAX),
             "singleBatch": true,
         };
+
         let response: FindResponse<StoredVersion> =
             self.call(&command)?.map_err(|reason| Error::invalid(&self.context, reason))?;
         let documents = response.cursor.first_batch.iter();
@@ -344,6 +352,7 @@ impl Mongo {
                 }
             }
         }
+
         self.put_encoded(pending_items, outcomes)
     }
 
@@ -366,6 +375,7 @@ impl Mongo {
             idle_rounds = if items.len() < item_count { 0 } else { idle_rounds + 1 };
             should_replace = !should_replace;
         }
+
         Ok(())
     }
 }

@@ -23,6 +23,7 @@ impl NumberQuoter {
             let probe = Item::from_change(key, 0, String::new(), Some(&format!("{{\"n\":{number}}}")), None);
             store.validate(&probe).err().is_none_or(|error| error.rule != Some("number"))
         };
+
         item.row = Some(quote_numbers(row, fits).into_bytes().into());
         store.validate(item)?;
 
@@ -38,6 +39,7 @@ fn quote_numbers(mut json: &str, fits: impl Fn(&str) -> bool) -> String {
     while let Some(start) = json.find(|c: char| matches!(c, '"' | '-' | '0'..='9')) {
         out.push_str(&json[..start]);
         json = &json[start..];
+
         // The opening quote does not end the string.
         let is_string = json.starts_with('"');
         let mut is_escaped = true;
@@ -56,6 +58,7 @@ fn quote_numbers(mut json: &str, fits: impl Fn(&str) -> bool) -> String {
         out.extend([quote, token, quote]);
         json = rest;
     }
+
     out + json
 }
 

@@ -78,6 +78,7 @@ impl Redis {
             batch_count: 0,
             retry: Retry::new(Duration::from_millis(50), Duration::from_secs(5)).stop(Arc::clone(stop)),
         };
+
         loop {
             let result = match redis.discover() {
                 // If no host of the URL is reachable at startup, the run fails without retries.
@@ -89,6 +90,7 @@ impl Redis {
                 Err(error) => redis.back_off(error)?,
             }
         }
+
         redis.retry.reset();
         Ok(redis)
     }
@@ -99,6 +101,7 @@ impl Redis {
         if self.topology.slots.is_some() {
             self.script_mode = WriteMode::ScriptPerKey;
         }
+
         let mut former = std::mem::take(&mut self.primaries);
         for shard in &self.topology.shards {
             let known = former.extract_if(.., |primary| primary.address == shard.primary).next();
@@ -114,6 +117,7 @@ impl Redis {
             }
             self.primaries.push(primary);
         }
+
         for primary in &mut former {
             primary.disconnect(&mut self.ledger);
         }
@@ -125,6 +129,7 @@ impl Redis {
         if self.topology.slots.is_none() {
             return self.primaries[0].write(&self.table, mode, items, &mut self.ledger);
         }
+
         let mut batches = vec![Vec::new(); self.topology.shards.len()];
         let mut key = Vec::new();
         for item in items {
@@ -136,6 +141,7 @@ impl Redis {
                 self.ledger.backlog.push(item);
             }
         }
+
         for (primary, items) in self.primaries.iter_mut().zip(batches).filter(|(_, items)| !items.is_empty())
         {
             primary.write(&self.table, mode, items, &mut self.ledger);
@@ -171,6 +177,7 @@ impl Redis {
                 self.drain(outcomes);
                 self.recover()?;
             }
+
             let mut backlog = std::mem::take(&mut self.ledger.backlog).into_iter();
             while backlog.len() > 0 {
                 self.send_batch(self.script_mode, backlog.by_ref().take(BATCH_SIZE).collect());
@@ -183,8 +190,10 @@ impl Redis {
                     primary.request_confirmation(&mut self.ledger);
                 }
             }
+
             self.drain(outcomes);
         }
+
         self.take_confirmed(outcomes);
         self.retry.reset();
         Ok(())
@@ -211,14 +220,17 @@ impl Redis {
         if errors.iter().any(|error| error.code() == Some("CROSSSLOT")) {
             self.script_mode = WriteMode::ScriptPerKey;
         }
+
         let Some(error) = errors.into_iter().max_by_key(|error| self.recovery(error)) else { return Ok(()) };
         let recovery = self.recovery(&error);
+
         // A server that was demoted keeps the connection, although its name leads to the new primary.
         if error.code() == Some("READONLY") {
             for primary in &mut self.primaries {
                 primary.disconnect(&mut self.ledger);
             }
         }
+
         self.back_off(error)?;
         while recovery == Recovery::Rediscover
             && let Err(error) = self.discover()
@@ -262,6 +274,7 @@ impl Redis {
         if stop.is_requested() {
             return cli::Error::unavailable(&self.context, stop.reason());
         }
+
         // A server does not tell that it expects TLS, or that it does not.
         let is_first_contact = self.topology.shards.is_empty();
         let hint = match (&error, &self.connector.tls) {
@@ -299,6 +312,7 @@ impl Store for Redis {
         if self.connector.stop.is_requested() {
             return Err(self.fail(Error::Timeout));
         }
+
         self.retry.reset();
         self.batch_count += 1;
         let is_probe = self.batch_count.is_multiple_of(PROBE_INTERVAL_BATCHES);

@@ -75,6 +75,7 @@ impl Rejects {
         {
             topics.set_origin(&topic, self.snapshot);
         }
+
         self.has_unsynced_rows = true;
         self.destinations.write(&error.into_reject(number, line, length))
     }

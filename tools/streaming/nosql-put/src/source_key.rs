@@ -46,10 +46,12 @@ pub(crate) fn find_keys(
         };
         rows.into_iter().filter_map(identify_row).collect::<HashSet<_>>()
     };
+
     let mut found = identify(read_rows(store, &Vec::from_iter(probable_keys))?, &wanted);
     for (identity, _) in &found {
         wanted.remove(&**identity);
     }
+
     let mut cursor = ScanCursor::default();
     while !wanted.is_empty()
         && let Some(keys) = store.scan(&mut cursor, parser.has_sk())?

@@ -108,6 +108,7 @@ pub(crate) fn find_ties<'a>(store: &mut dyn Store, items: &'a [Item]) -> cli::Re
     for batch in items.chunks(store.batch_size()) {
         store.put(batch.to_vec(), &mut outcomes)?;
     }
+
     store.flush(&mut outcomes)?;
 
     if outcomes.tied == 0 {
@@ -134,6 +135,7 @@ pub(crate) fn put_newest_first(
     let retry_items =
         superseded_items.extract_if(.., |(item, _)| rejected_keys.contains(&(&item.pk, &item.sk)));
     let retry_items: Vec<_> = retry_items.map(|(item, _)| item).collect();
+
     for (_, standing) in superseded_items {
         outcomes.stale += u64::from(standing == Standing::Older);
         outcomes.unchanged += u64::from(standing != Standing::Older);
@@ -171,6 +173,7 @@ fn split_newest(items: Vec<Item>) -> (Vec<Item>, Vec<(Item, Standing)>) {
             }
         }
     }
+
     (newest_by_key.into_values().collect(), superseded_items)
 }
 
@@ -190,6 +193,7 @@ mod tests {
             message: None,
             position: None,
         };
+
         let (newest_items, superseded_items) = split_newest(vec![
             item(1, "a", 1),
             item(2, "b", 5),
@@ -198,6 +202,7 @@ mod tests {
             item(5, "b", 4),
         ]);
         assert_eq!(newest_items.iter().map(|item| item.line_number).collect::<Vec<_>>(), [3, 2]);
+
         assert_eq!(
             superseded_items.iter().map(|(item, standing)| (item.line_number, *standing)).collect::<Vec<_>>(),
             [(1, Standing::Older), (4, Standing::Equal), (5, Standing::Older)]

@@ -120,6 +120,7 @@ impl Tracking {
         if !self.topics.contains_key(&stamp.topic) {
             self.topics.insert(stamp.topic.clone(), Topic::default());
         }
+
         let topic = self.topics.get_mut(&stamp.topic).filter(|topic| stamp.snapshot >= topic.whole);
         let Some(topic) = topic else { return };
 

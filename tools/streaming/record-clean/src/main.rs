@@ -283,6 +283,7 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: &[Rule], out: &m
     } else {
         cli::info(counts.to_string());
     }
+
     write_metrics(&args.metrics, &counts)?;
     let answer = clean_result?;
 
@@ -354,6 +355,7 @@ fn load_rules(args: &Args, pipeline: Option<&Pipeline>) -> cli::Result<Vec<Rule>
         let topic = pipeline.topics.get(to).filter(|topic| topic.format == pipeline::ValueFormat::Json);
         schema = topic.and_then(|topic| topic.schema.clone());
     }
+
     for rule_text in &args.rules {
         let parsed_rules = pipeline::clean::parse(rule_text);
         rules.extend(
@@ -361,6 +363,7 @@ fn load_rules(args: &Args, pipeline: Option<&Pipeline>) -> cli::Result<Vec<Rule>
                 .map_err(|problems| Error::invalid_all(format!("reading --rule '{rule_text}'"), problems))?,
         );
     }
+
     rules.extend(schema.into_iter().chain(args.json_schema.clone()).map(Rule::Schema));
 
     for rule in &mut rules {
@@ -373,6 +376,7 @@ fn load_rules(args: &Args, pipeline: Option<&Pipeline>) -> cli::Result<Vec<Rule>
             hash.key = Some(SecretRef::File(key_file.display().to_string()));
         }
     }
+
     Ok(rules)
 }
 

@@ -69,6 +69,7 @@ impl<'a> Runner<'a> {
             }
             return Err(unmatched_error);
         }
+
         read_result?;
 
         self.lines.finish()?;
@@ -87,6 +88,7 @@ impl<'a> Runner<'a> {
             while let Some(line) = reader.next_line() {
                 self.process_line(&line)?;
             }
+
             self.release_held()?;
             if self.out.is_closed() {
                 return Ok(());
@@ -100,6 +102,7 @@ impl<'a> Runner<'a> {
                     return Ok(());
                 }
             }
+
             match reader.fill() {
                 Ok(true) => {}
                 Ok(false) => break,
@@ -123,6 +126,7 @@ impl<'a> Runner<'a> {
             self.unmatched_since.get_or_insert_with(Instant::now);
             return Ok(());
         }
+
         self.unmatched_since = None;
         crate::log_warnings(self.lines.cleaner_mut());
 
@@ -136,6 +140,7 @@ impl<'a> Runner<'a> {
             }
             rejects.flush()?;
         }
+
         write_result?;
         self.out.flush()
     }

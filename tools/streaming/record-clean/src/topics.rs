@@ -85,6 +85,7 @@ pub(crate) fn run(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &m
         .topic_partitions();
     let reject_topic = Pipeline::reject_topic(&step.from);
     cluster.wait_for_topic(&reject_topic).context(format!("looking for topic {reject_topic}"))?;
+
     let identity = cluster.topic_identity(&step.from).context(&context)?;
 
     // This settles the last transaction of an earlier run, so it precedes the reading of the offsets.
@@ -101,6 +102,7 @@ pub(crate) fn run(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &m
         inputs: &inputs,
         shares_output: pipeline.graph().writers(&step.to).len() > 1,
     };
+
     let mut transformer = Transformer {
         step,
         group: &group,
@@ -117,6 +119,7 @@ pub(crate) fn run(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &m
         has_read: false,
         counts: Counts::default(),
     };
+
     transformer.recall(&history)?;
 
     let starts = inputs.iter().map(|id| (id.clone(), transformer.positions[&id.partition].offset)).collect();
@@ -147,6 +150,7 @@ pub(crate) fn run(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &m
             cli::warn(format!("{count} changes go to {reject_topic}; the last: {reason}"));
             has_lost_changes = true;
         }
+
         // The closing write reports a failure.
         _ = crate::write_metrics(&args.metrics, counts);
 
@@ -154,6 +158,7 @@ pub(crate) fn run(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &m
             Some(_) => ends.iter().all(|(id, end)| transformer.positions[&id.partition].offset >= *end),
             None => stop.is_requested() && !stop.is_timed_out(),
         };
+
         if is_done {
             transformer.cleaner.finish();
             crate::log_warnings(transformer.cleaner.cleaner_mut());
@@ -214,6 +219,7 @@ impl Transformer<'_> {
             let position = self.positions.entry(partition).or_default();
             position.offset = position.offset.max(offset);
         }
+
         Ok(())
     }
 
@@ -231,6 +237,7 @@ impl Transformer<'_> {
             if input.partition == 0 {
                 self.mark_extra_partitions(&message, time_ms);
             }
+
             self.pending.push(Pending {
                 destination: Destination::Output(input.partition),
                 message,
@@ -267,6 +274,7 @@ impl Transformer<'_> {
         if self.extra_partitions.is_empty() {
             return;
         }
+
         let Some(mark) = message.to_bare_mark() else { return };
 
         for partition in &self.extra_partitions {
@@ -334,6 +342,7 @@ impl Transformer<'_> {
             };
             let headers: Vec<_> =
                 message.headers.iter().map(|(name, value)| (&name[..], value.as_deref())).collect();
+
             producer.send(&OutgoingMessage {
                 topic,
                 partition,
@@ -353,6 +362,7 @@ impl Transformer<'_> {
             let offset = CommittedOffset { offset: position.offset, metadata };
             offsets.insert(TopicPartition::new(&self.step.from, *partition), offset);
         }
+
         producer.send_offsets(&offsets, consumer.group_metadata()?)?;
 
         producer.commit()?;

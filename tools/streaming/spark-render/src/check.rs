@@ -47,6 +47,7 @@ pub(crate) fn spark_results(step: &Step, output: &[u8]) -> cli::Result<SampleRes
             _ => return Err(Error::invalid(context, "its output is not an answer")),
         }
     }
+
     Ok(results)
 }
 
@@ -56,6 +57,7 @@ impl SampleResults {
         ndjson::for_each_field(row.as_bytes(), |name, value| {
             row_fields.push((name.decode().into_owned(), to_json(&value)));
         })?;
+
         let value_fields = row_fields.split_off((2 + step.key_names.len()).min(row_fields.len()));
         let identity_fields: Vec<_> = row_fields
             .iter()
@@ -81,11 +83,13 @@ pub(crate) fn run_native(step: &Step, sample: &Path) -> cli::Result<SampleResult
     if step.windows.join.is_some() {
         return Err(Error::invalid(context, "the sample of a window has one topic, so it cannot be joined"));
     }
+
     let mut dedupe = step
         .windows
         .dedupe
         .as_ref()
         .map(|dedupe| event_windows::Deduplicator::new(dedupe.within.as_micros()));
+
     let now_us = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
     let horizon_us = i64::try_from(now_us).unwrap_or_default() + values::time::MICROS_PER_DAY;
     let mut reader = RowReader::new(&step.windows, step.unit).invalid(&context)?;
@@ -93,10 +97,12 @@ pub(crate) fn run_native(step: &Step, sample: &Path) -> cli::Result<SampleResult
     let mut results = SampleResults::default();
     let mut rows = Vec::new();
     let content = files::read(sample, crate::local_run::MAX_SAMPLE_BYTES).context(&context)?;
+
     for (number, line) in (1..).zip(content.split(|byte| *byte == b'\n')) {
         if line.trim_ascii().is_empty() {
             continue;
         }
+
         let parsed_row = if line.len() > MAX_LINE_BYTES { None } else { reader.parse_row(line) };
         let Some((time_us, key, values)) = parsed_row else {
             results.rejected_lines.insert(number);
@@ -104,6 +110,7 @@ pub(crate) fn run_native(step: &Step, sample: &Path) -> cli::Result<SampleResult
         };
         let inputs: Vec<_> = values.iter().map(OwnedInput::as_input).collect();
         let emit = &mut |emit: &event_windows::Row| rows.push(format_row(step, emit));
+
         if engine.is_late(0, time_us) {
             results.late_lines.insert(number);
         } else if dedupe
@@ -112,10 +119,12 @@ pub(crate) fn run_native(step: &Step, sample: &Path) -> cli::Result<SampleResult
         {
             engine.add(0, time_us, key.as_bytes(), inputs.into_iter(), emit);
         }
+
         if time_us <= horizon_us {
             engine.observe_time(0, time_us, emit);
         }
     }
+
     engine.finish(&mut |emit| rows.push(format_row(step, emit)));
     rows.iter().try_for_each(|emit| results.insert_row(step, emit)).invalid(context)?;
     Ok(results)
@@ -128,6 +137,7 @@ fn format_row(step: &Step, row: &event_windows::Row) -> String {
     row_json.push_str("\",\"window_end\":\"");
     values::time::write_rfc3339(row.end_us, &mut row_json);
     row_json.push('"');
+
     let joined_keys = String::from_utf8_lossy(row.key);
     let keys = step.key_names.iter().zip(joined_keys.split(KEY_SEPARATOR).map(str::to_owned));
     let aggregate_names = step.windows.aggregates.keys();
@@ -191,6 +201,7 @@ impl RowReader {
             .flat_map(|dedupe| &dedupe.key)
             .map(|path| field_selector.select(path))
             .collect::<Result<_, _>>()?;
+
         let mut value_slot = |aggregate: &Aggregate| match aggregate {
             Aggregate::Count => Ok(None),
             Aggregate::Quantile { field, .. } | Aggregate::Field(_, field) => Ok(Some((
@@ -226,6 +237,7 @@ impl RowReader {
             }
             _ => None,
         };
+
         let time_us = time_us.filter(|us| (0..MAX_TIME_US).contains(us))?;
         let key_text = |slot: &usize| match &slots[*slot] {
             Value::Array(_) | Value::Object(_) => None,
@@ -262,6 +274,7 @@ pub(crate) fn differences(step: &Step, native: &SampleResults, spark: &SampleRes
     let format_fields = |fields: &Vec<(String, String)>| {
         fields.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
     };
+
     let identities: BTreeSet<_> = native.rows.keys().chain(spark.rows.keys()).collect();
     for identity in identities {
         match (native.rows.get(identity), spark.rows.get(identity)) {
@@ -281,6 +294,7 @@ pub(crate) fn differences(step: &Step, native: &SampleResults, spark: &SampleRes
             }
         }
     }
+
     for (label, native, spark) in [
         ("late", &native.late_lines, &spark.late_lines),
         ("rejected", &native.rejected_lines, &spark.rejected_lines),
@@ -291,6 +305,7 @@ pub(crate) fn differences(step: &Step, native: &SampleResults, spark: &SampleRes
             report(format!("line {line}"), label_if_in(native), label_if_in(spark));
         }
     }
+
     differences
 }
 
@@ -327,6 +342,7 @@ windows:
         let rows = "{\"ts\":\"2026-01-01T00:00:00Z\",\"c\":\"DE\",\"a\":0.1}\n\n{\"ts\":\"2026-01-01T00:01:30Z\",\"a\":2}\n\
                     {\"ts\":\"2026-01-01T00:00:01Z\"}\nbroken\n{\"ts\":\"2026-01-01T00:01:31Z\",\"a\":\"x\"}";
         std::fs::write(file.path(), rows).unwrap();
+
         let step = step();
         let actual = run_native(&step, file.path()).unwrap();
         let row = |minute, c, sum, d| {
@@ -351,6 +367,7 @@ windows:
         );
         let mut spark = results_of(&step, &[&format!("{row_prefix}:1,\"d\":310,\"n\":2,\"sum\":3.0}}")]);
         spark.late_lines.insert(7);
+
         let reported_differences = differences(&step, &native, &spark);
         let reported_differences: Vec<_> = reported_differences
             .iter()

@@ -55,6 +55,7 @@ impl Job {
         if document.spark.ui {
             config["ui"] = true.into();
         }
+
         if let Some(login) = kafka.and_then(|kafka| kafka.login.as_ref()) {
             config["password"] = login.password.to_string().into();
             for (name, value) in login.settings() {
@@ -63,6 +64,7 @@ impl Job {
                 }
             }
         }
+
         let mut job = Self {
             name: format!("{}.{step}", document.name),
             libraries: [Library::Kafka].into(),
@@ -75,6 +77,7 @@ impl Job {
             Some(secret) => job.need_secret(secret),
             None => {}
         }
+
         for setting in ["ssl.ca.location", "ssl.certificate.location", "ssl.key.location"] {
             config["config"][setting].as_str().inspect(|path| job.need_file(path));
         }
@@ -115,6 +118,7 @@ impl Job {
         let imports_module = |line: &str| {
             names.iter().chain(&["common"]).any(|name| line.starts_with(&format!("from {name} import ")))
         };
+
         let template = texts.join("\n\n");
         let code: String = template.split_inclusive('\n').filter(|line| !imports_module(line)).collect();
         format!(

@@ -39,6 +39,7 @@ pub(crate) fn manifest(pods: &PodBuilder) -> String {
     let labels = format!("{{app.kubernetes.io/name: {name}, app.kubernetes.io/managed-by: bareplane}}");
     let indented_job = indent(&job.python(), "    ");
     let executor = values::quoting::yaml_string(&pods.executor_template().to_string());
+
     // A changed job replaces the driver.
     let checksum = &files::sha256_hex(indented_job.as_bytes())[..16];
     let (kind, api_version, workload_spec) = if options.should_run_once {
@@ -52,10 +53,12 @@ pub(crate) fn manifest(pods: &PodBuilder) -> String {
             format!("  replicas: 1\n  strategy: {{type: Recreate}}\n  selector: {selector}\n"),
         )
     };
+
     let driver = indent(&yaml::write(&pods.driver_spec(), values::quoting::yaml_scalar), "      ");
     let claim = pods.checkpoint_dir().map_or_default(|_| checkpoint_claim(pods, &labels));
     let account = values::quoting::yaml_scalar(settings.service_account.as_ref().unwrap_or(name));
     let step_name = &job.name;
+
     format!(
         "# {step_name} as a {kind}, without an operator: its pod is the driver, which starts executors through the API.
 # Rendered by spark-render: change the document, not this file.

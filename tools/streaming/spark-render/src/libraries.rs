@@ -58,6 +58,7 @@ pub(crate) fn pom(name: &str, packages: &[String]) -> String {
             "    <dependency>\n      {parts}\n      <exclusions>\n{exclusions}      </exclusions>\n    </dependency>\n"
         )
     };
+
     format!(
         "<project>\n  <modelVersion>4.0.0</modelVersion>\n  <groupId>bareplane</groupId><artifactId>{name}</artifactId><version>1</version>\n  \
          <dependencies>\n{}  </dependencies>\n</project>\n",

@@ -17,9 +17,11 @@ pub(crate) fn run(job: &str, python: &Path, sample: &Path, timeout: Duration) ->
     let dir = tempfile::tempdir().context("creating a folder")?;
     let job_path = dir.path().join("job.py");
     std::fs::write(&job_path, job).context(format!("writing {}", job_path.display()))?;
+
     let context = format!("running the job with {}", python.display());
     let mut command = Command::new(python);
     command.arg(&job_path).arg("--sample").arg(sample).env("PYSPARK_PYTHON", python);
+
     let run_options = RunOptions { max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
     let output = process::run(&mut command, &run_options).context(&context)?;
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -41,5 +43,6 @@ pub(crate) fn run(job: &str, python: &Path, sample: &Path, timeout: Duration) ->
             return Err(Error::unavailable(context, last_line.trim()));
         }
     }
+
     Ok(output.stdout)
 }

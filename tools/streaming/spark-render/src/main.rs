@@ -328,6 +328,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         .pipeline
         .parse_document(|text| pipeline::parse(text).map(|document| (document, text.to_owned())))?;
     document.spark.version = args.spark.clone().or(document.spark.version);
+
     if let Some(kafka) = &mut document.kafka {
         if kafka.takes_platform_login() {
             kafka.login = args.platform.kafka_login(pipeline::KafkaLogin::new)?;
@@ -397,12 +398,14 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
     if checkpoint.starts_with("s3a:") {
         job.libraries.insert(Library::S3);
     }
+
     let writes_submit = args.file == FileKind::Submit || args.out.is_some() || args.json;
     if writes_submit && !document.spark.offline && !had_s3_library && job.libraries.contains(&Library::S3) {
         cli::info(
             "for the checkpoint, Spark will download hadoop-aws; if it has all jars, set `spark.offline: true`",
         );
     }
+
     let packages: Result<Vec<_>, _> =
         job.libraries.iter().map(|library| library.coordinates(document.spark.version())).collect();
     let packages = packages.map_err(|reason| Error::invalid(format!("reading {}", args.pipeline), reason))?;
@@ -413,6 +416,7 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
         executors: args.executors.or(workload.executors).unwrap_or(2),
         should_run_once: args.once,
     };
+
     let pods = PodBuilder {
         name: kubernetes::object_name(&job.name),
         job: &job,
@@ -423,6 +427,7 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
     if args.file == FileKind::Kubernetes {
         name_requirements(&pods);
     }
+
     let render_file = |kind: FileKind| match kind {
         FileKind::Job => ("py", "0755", job.python()),
         FileKind::Submit => ("sh", "0755", render::submit_script(&job.name, &options, &pods.workload)),
@@ -433,6 +438,7 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
         out.write(render_file(args.file).2.as_bytes())?;
         return Ok(Answer::Yes);
     }
+
     for (extension, mode, content) in [FileKind::Job, FileKind::Submit, FileKind::Kubernetes].map(render_file)
     {
         let file_name = format!("{}.{extension}", job.name);
@@ -448,5 +454,6 @@ fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &m
         let mode = u32::from_str_radix(mode, 8).unwrap_or(0o644);
         files::replace(&path, content.as_bytes(), &Attributes::mode(mode)).context(context)?;
     }
+
     Ok(Answer::Yes)
 }

@@ -41,15 +41,18 @@ impl PodBuilder<'_> {
             let items: Value = self.job.files.keys().map(|key| json!({"key": key, "path": key})).collect();
             volumes.push(json!({"name": "secret", "secret": {"secretName": self.name, "items": items}}));
         }
+
         if let Some(path) = self.checkpoint_dir() {
             mounts.push(json!({"name": "checkpoint", "mountPath": absolute(path)}));
             volumes.push(json!({"name": "checkpoint", "persistentVolumeClaim": {"claimName": format!("{}-checkpoint", self.name)}}));
         }
+
         container["envFrom"] =
             json!([{"secretRef": {"name": self.name, "optional": self.job.variables.is_empty()}}]);
         container["securityContext"] =
             json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
         container["volumeMounts"] = mounts.into();
+
         let mut spec = json!({
             "securityContext": {"runAsNonRoot": true, "runAsUser": USER, "fsGroup": USER, "seccompProfile": {"type": "RuntimeDefault"}},
             "containers": [container],
@@ -75,6 +78,7 @@ impl PodBuilder<'_> {
             "env": Workload::driver_variables(),
             "resources": {"requests": {"cpu": "500m", "memory": "1536Mi"}},
         });
+
         let volume = json!({"name": "job", "configMap": {"name": self.name}});
         let mut spec = self.spec(
             container,
@@ -96,6 +100,7 @@ impl PodBuilder<'_> {
                 .map(str::to_owned)
                 .to_vec();
         args.extend(options.package_args());
+
         args.extend(settings.into_iter().flat_map(|setting| ["--conf".to_owned(), setting]));
         // Kubernetes would expand `$(NAME)` in a user's value.
         args.extend([
@@ -106,6 +111,7 @@ impl PodBuilder<'_> {
         if options.should_run_once {
             args.push("--once".to_owned());
         }
+
         args
     }
 }

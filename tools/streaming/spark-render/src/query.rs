@@ -13,6 +13,7 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
     if reads_tables && let Some(reason) = document.why_results_are_not_replaceable(query) {
         return Err(format!("{} reads a table that changes, but {reason}", query.name));
     }
+
     let mode = if reads_tables {
         "table"
     } else {
@@ -21,6 +22,7 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
             QueryEmit::Final => "append",
         }
     };
+
     let mut config = json!({
         "pipeline": document.name,
         "name": query.name,
@@ -32,9 +34,11 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
         "to": query.to,
         "key": document.topics[&query.to].key,
     });
+
     for (name, time) in query.from.iter().filter_map(|(name, input)| Some((name, input.time.as_ref()?))) {
         config["from"][name]["time"]["watermark"] = time.watermark.ms.into();
     }
+
     for (name, input) in &query.from {
         let settings = &mut config["from"][name];
         settings["is_foreign"] = graph.producers(&input.topic).is_empty().into();
@@ -49,6 +53,7 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
             _ => "events",
         }
         .into();
+
         settings["columns"] = json!(input.columns);
         if input.columns.is_empty()
             && let Some(source) = graph.only_source(&input.topic)
@@ -56,11 +61,13 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
             settings["source"] = json!(source.name);
             settings["edits"] = crate::columns::edits(&source.clean).into();
         }
+
         // A table's rows count whenever they arrive.
         if settings["kind"] != "events" {
             settings["time"] = Value::Null;
         }
     }
+
     let mut job = Job::new(document, &query.name, config);
     for (name, lookup) in &query.lookups {
         let settings = match document.lake_of(lookup) {
@@ -74,6 +81,7 @@ pub(crate) fn job(document: &Pipeline, query: &Query) -> Result<Job, String> {
         job.config["lookups"][name] =
             settings.map_err(|reason| format!("{}.lookups.{name}: {reason}", query.name))?;
     }
+
     Ok(job)
 }
 
@@ -88,6 +96,7 @@ fn database_lookup(database: &Database, table: &str, job: &mut Job) -> Result<Va
         return Err("the job needs the database's URL in the document, and only its `password` in a secret"
             .to_owned());
     }
+
     let parsed = Url::parse(&database.url, &Environment::default())?;
     let (server, url, library, driver, quote) = match &parsed.url {
         Url::Postgres(server) => {
@@ -104,6 +113,7 @@ fn database_lookup(database: &Database, table: &str, job: &mut Job) -> Result<Va
             return Err(format!("the job has no driver for {}; copy the table to a lake", other.system()));
         }
     };
+
     job.libraries.insert(library);
     let files = &server.tls.files;
     for path in
@@ -111,6 +121,7 @@ fn database_lookup(database: &Database, table: &str, job: &mut Job) -> Result<Va
     {
         job.need_file(&path.to_string_lossy());
     }
+
     let names: Vec<_> = table
         .splitn(2, '.')
         .map(|name| format!("{quote}{}{quote}", name.replace(quote, &quote.repeat(2))))
@@ -127,10 +138,12 @@ fn lake_lookup(lake: &Lake, table: &str, job: &mut Job) -> Result<Value, String>
     {
         return Err("the job needs the URLs of the lake and its catalog in the document".to_owned());
     }
+
     job.libraries.insert(Library::Iceberg);
     if lake.url.starts_with("s3:") {
         job.libraries.insert(Library::S3);
     }
+
     let mut options = match lake.catalog.as_deref() {
         None => json!({"type": "hadoop", "warehouse": lake.url}),
         Some("glue") => json!({"type": "glue"}),
@@ -138,6 +151,7 @@ fn lake_lookup(lake: &Lake, table: &str, job: &mut Job) -> Result<Value, String>
     };
     (options["cache-enabled"], options["io-impl"]) =
         ("false".into(), "org.apache.iceberg.hadoop.HadoopFileIO".into());
+
     let namespace: Vec<_> = lake
         .namespace
         .as_deref()

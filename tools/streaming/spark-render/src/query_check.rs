@@ -47,6 +47,7 @@ pub(crate) fn check(
     })?;
     let file = tempfile::NamedTempFile::new().context("creating a file")?;
     std::fs::write(&file, serde_json::json!(rows).to_string()).context("writing the sample")?;
+
     let output = local_run::run(job, &args.python, file.path(), *args.timeout)?;
     let Report { problems, results } = serde_json::from_slice(&output).invalid("reading the job's output")?;
     results.iter().take(SHOWN_RESULTS).for_each(cli::info);
@@ -55,6 +56,7 @@ pub(crate) fn check(
             RULE.finding(&query.name, Status::Pass).with_current(format!("{} results", results.len())),
         ]);
     }
+
     let findings = problems.iter().map(|(key, reason)| {
         let key_line = pipeline::line_of(document, &format!("queries[{index}].{key}")).unwrap_or(1);
         let line =
@@ -85,6 +87,7 @@ fn rows_by_table<'a>(query: &'a Query, text: &'a str) -> Result<BTreeMap<&'a str
             .ok_or(format!("line {number} belongs to no table of the query"))?
             .push(row);
     }
+
     match rows.iter().find(|(_, rows)| rows.is_empty()) {
         Some((name, _)) => Err(format!("it has no row of {name}")),
         None => Ok(rows),

@@ -35,10 +35,12 @@ pub(crate) fn submit_script(name: &str, options: &SubmitOptions, workload: &pipe
     };
     let sizes =
         sizes.into_iter().flatten().map(|setting| [" --conf ", &setting].concat()).collect::<String>();
+
     let packages: String =
         options.package_args().iter().map(|arg| format!(" {}", values::quoting::shell_word(arg))).collect();
     let checkpoint = values::quoting::shell_word(options.checkpoint);
     let once_flag = if options.should_run_once { " --once" } else { "" };
+
     format!(
         "#!/bin/sh\n# Starts {name}; rendered by spark-render. Arguments go to the job; SPARK_SUBMIT is spark-submit.\n\
          exec \"${{SPARK_SUBMIT:-spark-submit}}\" --name {name}{packages} \\\n  \

@@ -39,6 +39,7 @@ impl Step {
             let error = Error::invalid(context, format!("no window step named {step}"));
             return Err(error.hint(format!("there are: {}", step_names.join(", "))));
         };
+
         let keys = windows.by.iter().map(|path| Ok((last_segment(path, context)?, path.clone())));
         let keys = keys.collect::<cli::Result<Vec<_>>>()?;
         let mut errors = Vec::new();
@@ -49,6 +50,7 @@ impl Step {
         if !errors.is_empty() {
             return Err(Error::invalid_all(context, errors));
         }
+
         let unit = unit.or(windows.time.unit.map(Into::into));
         let config = job_config(document, windows, &keys, late_rule, unit, context)?;
         Ok(Self {
@@ -90,6 +92,7 @@ fn job_config(
             inputs.len() - 1
         })
     };
+
     let mut aggregates = Vec::new();
     for (name, aggregate) in &windows.aggregates {
         let (function, index, per_mille) = match aggregate {
@@ -104,12 +107,14 @@ fn job_config(
         };
         aggregates.push(json!({"name": name, "function": function, "input": index, "per_mille": per_mille}));
     }
+
     let inputs = inputs
         .iter()
         .map(|(field, is_number)| {
             Ok(json!({"field": field, "path": path_segments(field)?, "number": is_number}))
         })
         .collect::<cli::Result<Vec<_>>>()?;
+
     let keys = keys
         .iter()
         .map(|(name, field)| Ok(json!({"name": name, "field": field, "path": path_segments(field)?})))
@@ -123,6 +128,7 @@ fn job_config(
         Shape::Session(gap) => (None, None, Some(gap)),
         Shape::Day { .. } | Shape::Week { .. } => (None, None, None),
     };
+
     let calendar_days = match windows.window {
         Shape::Day { timezone } => Some(json!({"count": 1, "first": 0, "zone": timezone})),
         Shape::Week { timezone, begins: first_day } => {
@@ -130,6 +136,7 @@ fn job_config(
         }
         _ => None,
     };
+
     let to_micros = |span: pipeline::Span| span.ms.saturating_mul(1000);
     let graph = document.graph();
     let mut config = json!({
@@ -153,6 +160,7 @@ fn job_config(
         "inputs": inputs,
         "aggregates": aggregates,
     });
+
     add_options(document, windows, &mut config).invalid(context)?;
     // `days` is added only if it is set, so that other jobs render byte for byte as before.
     if let (Some(calendar_days), Some(config)) = (calendar_days, config.as_object_mut()) {
@@ -169,6 +177,7 @@ fn add_options(document: &Pipeline, windows: &Windows, config: &mut Value) -> Re
     if let Some(dedupe) = &windows.dedupe {
         config["dedupe"] = json!({"paths": paths(&dedupe.key)?, "within_us": dedupe.within.as_micros()});
     }
+
     if let Some(join) = &windows.join {
         config["join"] =
             json!({"topic": join.topic, "paths": paths(&join.on)?, "within_us": join.within.as_micros()});

@@ -100,6 +100,7 @@ impl Checkpoint {
                 sealed_bytes.context("reading the checkpoint")?,
             )
         };
+
         let Some(sealed_bytes) = sealed_bytes else { return Ok((checkpoint, None)) };
         let payload = event_windows::open_checkpoint(&sealed_bytes).context(&context)?;
         let corrupt_error = || Error::invalid(&context, "not a checkpoint of stream-agg");

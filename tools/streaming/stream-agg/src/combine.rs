@@ -23,6 +23,7 @@ pub(crate) fn combine(job: &Job, block: &LineBlock, batch: &mut Batch) -> Option
     if job.dedupe_within_us.is_some() || job.parser.envelope.is_some() || job.parser.joined_topic.is_some() {
         return None;
     }
+
     let mut combiner = Combiner::new(&job.plan)?;
     let parser = &job.parser;
     let selector = &job.parser.field_selectors[0];
@@ -31,18 +32,21 @@ pub(crate) fn combine(job: &Job, block: &LineBlock, batch: &mut Batch) -> Option
     let mut rest = block.text()?;
     let mut scratch = parser.new_scratch();
     let mut row_count = 0;
+
     let mut line_count = 0;
     while !rest.is_empty() {
         let (length, scan_result) = selector.extract_first_line(rest, &mut batch.shape_cache, &mut values);
         let line = (length <= MAX_LINE_BYTES).then_some(&rest.as_bytes()[..length])?;
         rest = &rest[length + 1..];
         line_count += 1;
+
         if scan_result.is_err() {
             if !line.trim_ascii().is_empty() {
                 return None;
             }
             continue;
         }
+
         row_count += 1;
         if let Some((time_us, key)) = parser.borrow_event(&values, &mut scratch, &mut inputs) {
             combiner.add(time_us, key.as_bytes(), inputs.iter().copied());
@@ -52,6 +56,7 @@ pub(crate) fn combine(job: &Job, block: &LineBlock, batch: &mut Batch) -> Option
             combiner.add(event.time_us, batch.key(&event), batch.values(&event, inputs.len()));
         }
     }
+
     let is_useful = combiner.group_count() * MIN_ROWS_PER_GROUP <= row_count;
     is_useful.then_some(CombinedBlock { combiner, row_count: row_count as u64, line_count })
 }

@@ -91,6 +91,7 @@ mod tests {
         assert_eq!(DisplayList::<Unit>(&[]).to_string(), "[]");
         assert_eq!(DisplayOption(Some(&Unit::Ms)).to_string(), "Some(Ms)");
         assert_eq!(DisplayOption::<Unit>(None).to_string(), "None");
+
         let dedupe = "id+\"ü\":10m".parse::<Dedupe>().unwrap();
         assert_eq!(dedupe.to_string(), r#"Dedupe { key: ["id", "\"ü\""], within: Span { ms: 600000 } }"#);
         let join = "W:order+x:5m".parse::<Join>().unwrap();

@@ -69,6 +69,7 @@ impl CheckpointedFile {
         let restart_hint = "remove the checkpoint to start over";
         let file_len = file.metadata().context(context)?.len();
         let read_len = if header.is_converted { header.input.length_bytes } else { header.offset_bytes };
+
         // The checkpoints of earlier releases have only the hash of the last bytes.
         let has_same_tail = || {
             io::Result::Ok(
@@ -77,6 +78,7 @@ impl CheckpointedFile {
         };
         let is_same =
             || io::Result::Ok(file_len >= read_len && has_same_tail()? && header.input.is_prefix_of(file)?);
+
         if !is_same().context(context)? {
             return Err(
                 Error::invalid(context, "not the input that the checkpoint belongs to").hint(restart_hint)
@@ -86,6 +88,7 @@ impl CheckpointedFile {
             return Err(Error::invalid(context, "it has grown, and only JSON lines can be continued then")
                 .hint(restart_hint));
         }
+
         if file_len > read_len && header.done {
             return Err(Error::invalid(context, "new rows came after its windows were closed")
                 .hint(format!("{restart_hint}; --at-eof keep leaves windows open")));
@@ -107,6 +110,7 @@ impl CheckpointedFile {
             let mut rows = args.row_input.open(&args.input, stop)?;
             rows.detect()?;
             header.is_converted = rows.is_converted();
+
             if header.is_converted {
                 let mut lines = LineReader::new(Source::Rows(Box::new(rows)), MAX_LINE_BYTES);
                 // Converted rows have no position in the file, so those that were read are converted again.
@@ -116,10 +120,12 @@ impl CheckpointedFile {
                 return Ok(lines);
             }
         }
+
         let mut file = file.try_clone().context(context)?;
         file.seek(SeekFrom::Start(header.offset_bytes)).context(context)?;
         let reader =
             InputReader::resumable_records(InterruptibleReader::new(file, stop), header.offset_bytes);
+
         Ok(LineReader::resume_at(
             Source::Resumable(Box::new(reader)),
             MAX_LINE_BYTES,

@@ -57,6 +57,7 @@ impl Job {
                 "--at-eof keep needs --checkpoint, or open windows are lost",
             ));
         }
+
         let spec = match (&args.pipeline, &args.step) {
             (Some(file), Some(step)) => JobSpec::from_step(file, step, args)?,
             _ => JobSpec::from_args(args)?,
@@ -104,6 +105,7 @@ impl JobSpec {
         else {
             return Err(missing_options_error());
         };
+
         Ok(Self {
             windows,
             time_field: time,
@@ -126,6 +128,7 @@ impl JobSpec {
         else {
             return Err(Error::invalid(context, format!("no window step named {step}")));
         };
+
         Ok(Self {
             windows: (&window_step.window).into(),
             time_field: window_step.time.field,
@@ -162,12 +165,14 @@ impl JobSpec {
             .chain(output_names)
             .chain(self.aggregates.iter().map(|agg| &*agg.name));
         let mut seen_names = HashSet::new();
+
         for name in output_names {
             if !seen_names.insert(name) {
                 return Err(Error::invalid(context, format!("two output fields are named {name}"))
                     .hint("rename one of them: NAME=…"));
             }
         }
+
         let plan = Plan {
             windows: self.windows,
             watermark_delay_us: self.watermark.as_micros(),
@@ -179,6 +184,7 @@ impl JobSpec {
             },
             aggregates: self.aggregates.iter().map(|agg| (&agg.source).into()).collect(),
         };
+
         plan.validate().invalid(context)?;
         if matches!(plan.windows, Windows::Tumbling { size_us } if size_us % (7 * MICROS_PER_DAY) == 0) {
             cli::warn_with_hint(
@@ -186,11 +192,13 @@ impl JobSpec {
                 "--window week begins them on Mondays, week:Europe/Berlin,sunday on Sundays there",
             );
         }
+
         let uses_topics = !args.from.is_empty() || args.kafka;
         if self.join.is_some() && !self.has_message_input && !uses_topics {
             return Err(Error::invalid(context, "rows of two topics cannot be told apart")
                 .hint("--envelope reads messages as kafka-relay writes them"));
         }
+
         let joined_topic = self.join.as_ref().map(|join| join.topic.clone());
         let mut registry = FieldRegistry {
             joined_topic: joined_topic.clone(),
@@ -200,9 +208,11 @@ impl JobSpec {
         };
         let time_fields = registry.register_on_side(0, &self.time_field)?;
         let time_fields = [time_fields, registry.register_on_side(1, &self.time_field)?];
+
         registry.option = "key";
         let key_fields = registry.register_all(self.keys.iter().map(|key| &key.source))?;
         registry.option = "agg";
+
         let mut inputs: Vec<AggregateInput> = Vec::new();
         for (agg, function) in self.aggregates.iter().zip(&plan.aggregates) {
             let aggregate_input = match &agg.source {
@@ -222,10 +232,12 @@ impl JobSpec {
             let earlier_index = inputs.iter().position(|other| *other == aggregate_input);
             inputs.push(earlier_index.map_or(aggregate_input, AggregateInput::SameAs));
         }
+
         registry.option = "dedupe";
         let dedupe_key = registry.register_all(self.dedupe.iter().flat_map(|dedupe| &dedupe.key))?;
         let join_keys = self.join.iter().flat_map(|join| &join.on);
         registry.option = "join";
+
         let join_keys = [
             join_keys.clone().map(|path| registry.register_on_side(0, path)).collect::<cli::Result<_>>()?,
             join_keys.map(|path| registry.register_on_side(1, path)).collect::<cli::Result<_>>()?,
@@ -236,6 +248,7 @@ impl JobSpec {
         } else {
             None
         };
+
         let aggregate_texts: Vec<_> =
             self.aggregates.iter().map(|agg| format!("{}={}", agg.name, agg.source)).collect();
         let unit = DisplayOption(self.time_unit.as_ref());
@@ -246,6 +259,7 @@ impl JobSpec {
             let join = DisplayOption(self.join.as_ref());
             fingerprint += &format!(" {dedupe} {join} {}", self.has_message_input);
         }
+
         Ok(Job {
             plan,
             parser: RowParser {
@@ -328,6 +342,7 @@ impl FieldRegistry {
         if !self.has_column {
             return Ok(None);
         }
+
         let paths = ["op", "payload.op", "__op", "__deleted"].map(|path| self.path_in_line(path));
         let mut op_slots = [[0; 4]; 2];
         for (selector, slots) in self.field_selectors.iter_mut().zip(&mut op_slots) {
@@ -335,6 +350,7 @@ impl FieldRegistry {
                 *slot = selector.select(path).invalid("reading arguments")?;
             }
         }
+
         Ok(Some(ChangeReader {
             row_selectors: self.row_selectors.clone(),
             op_slots,
@@ -434,6 +450,7 @@ impl FromStr for OutputField<Aggregate> {
                 "`{text}` is not an aggregate such as count, sum:amount, sum(amount), n=count, p99:amount; there are: count, sum, min, max, avg, first, last, distinct, p50, p99, p999"
             )
         };
+
         let (name, aggregate_text) = split_name(text);
         let (function, expression) =
             match aggregate_text.split_once(':').filter(|(function, _)| !function.contains('(')) {
@@ -446,6 +463,7 @@ impl FromStr for OutputField<Aggregate> {
                 }
                 None => (None, aggregate_text.trim().to_owned()),
             };
+
         let source = expression.parse().map_err(|_| invalid_aggregate())?;
         let default_name = match &source {
             Aggregate::Count => "count".to_owned(),
@@ -479,6 +497,7 @@ impl FromStr for WindowArg {
         let parse_length_us = |text: &str| {
             text.parse::<Span>().map(Span::as_micros).map_err(|error| invalid_window(&format!(": {error}")))
         };
+
         let (kind, lengths) = text.split_once(':').unwrap_or((text, ""));
         if matches!(kind, "day" | "week") {
             let (zone, weekday) = lengths.split_once(',').unwrap_or((lengths, "monday"));
@@ -486,6 +505,7 @@ impl FromStr for WindowArg {
                 "" => Zone::UTC,
                 zone => zone.parse().map_err(|error: UnknownZone| format!("{error}: {}", error.hint))?,
             };
+
             return match (kind, lengths.contains(',')) {
                 ("day", false) => Ok(Self(Windows::Days { count: 1, anchor_day: 0, zone })),
                 ("week", _) => {
@@ -495,6 +515,7 @@ impl FromStr for WindowArg {
                 _ => Err(invalid_window(&"")),
             };
         }
+
         Ok(Self(match (kind, lengths.split_once(',')) {
             ("tumbling", None) => Windows::Tumbling { size_us: parse_length_us(lengths)? },
             ("session", None) => Windows::Session { gap_us: parse_length_us(lengths)? },
@@ -534,6 +555,7 @@ mod tests {
             describe("sum(m.a),quantile(a, 0.5),top=quantile(a,0.999), count,quantile(b,0.99)"),
             describe("sum:m.a,p50:a,top=p999:a,count,p99:b")
         );
+
         assert!(
             "quantile(a".parse::<AggregateList>().is_err()
                 && "quantile(a,sum:b".parse::<AggregateList>().is_err()
@@ -546,11 +568,13 @@ mod tests {
         assert_eq!(parse("tumbling:1m"), Ok(Windows::Tumbling { size_us: 60_000_000 }));
         assert_eq!(parse("hop:10s,1s"), Ok(Windows::Hopping { size_us: 10_000_000, hop_us: 1_000_000 }));
         assert_eq!(parse("session:250ms"), Ok(Windows::Session { gap_us: 250_000 }));
+
         let zone = |name: &str| name.parse::<Zone>().unwrap();
         let days = |count, first, name| Ok(Windows::Days { count, anchor_day: first, zone: zone(name) });
         assert_eq!(parse("day:Europe/Berlin"), days(1, 0, "Europe/Berlin"));
         assert_eq!([parse("week"), parse("week:UTC,sunday")], [days(7, 4, "UTC"), days(7, 3, "UTC")]);
         assert!(parse("day:Berlin").unwrap_err().contains("Europe/Berlin"));
+
         for bad in
             ["", "tumbling", "tumbling:", "tumbling:1m,1m", "hop:1m", "sliding:1m", "tumbling:1 minuet"]
         {

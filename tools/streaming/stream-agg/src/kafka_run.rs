@@ -115,22 +115,26 @@ pub(crate) fn run(
     let connection = &connection.clone().with_stop_check(move || stop_signal.is_requested());
     let cluster = connection.cluster().context("asking the brokers")?;
     let input_partitions = partitions::list_inputs(&cluster, job, topics)?;
+
     let parts_topic = format!("{}.parts", topics.group);
     let parts_partition_count =
         partitions::ensure_parts_topic(connection, &cluster, topics, &parts_topic, &input_partitions)?;
     if args.late.is_none() {
         partitions::ensure_late_topic(connection, &cluster, topics)?;
     }
+
     let mut topic_names: Vec<_> =
         topics.from.iter().chain(&job.parser.joined_topic).map(|name| &**name).collect();
     let reject_topics = topic_names.iter().filter_map(|name| topics.reject.topic_for(name));
     for name in [topics.to.clone(), topics.late.clone()].into_iter().chain(reject_topics) {
         cluster.wait_for_topic(&name).context(format!("looking for topic {name}"))?;
     }
+
     let initial_end_offsets = cluster.end_offsets(&input_partitions).context("asking the brokers")?;
     let (decoder, encoders) = connect_registry(args, topics, &stop)?;
     let sender = Sender::open(connection, job, topics, encoders)?;
     topic_names.push(&parts_topic);
+
     let mut identities = BTreeMap::new();
     for name in &topic_names {
         identities.insert(
@@ -138,6 +142,7 @@ pub(crate) fn run(
             cluster.topic_identity(name).context(format!("looking for topic {name}"))?,
         );
     }
+
     // Static membership: a member that restarts with the same ID gets its partitions back at once.
     let instance_id = if topics.has_stable_id { Some(&*topics.transactional_id) } else { None };
     let join_group = || {
@@ -147,6 +152,7 @@ pub(crate) fn run(
     let resumption = topics
         .idle_timeout
         .map(|timeout| connection.cluster_uncommitted().map(|cluster| Resumption::new(timeout, cluster)));
+
     let mut consumer = join_group()?;
     let mut processor = Processor {
         job,
@@ -178,6 +184,7 @@ pub(crate) fn run(
         last_group_check_at: Instant::now(),
         started_at: Some(Instant::now()),
     };
+
     let loop_result = processor.run_loop(&mut consumer, join_group, &stop);
     *counts = processor.committed_counts;
     cli::warn_missing_fields(&processor.reader.parser.expected_fields);
@@ -188,6 +195,7 @@ pub(crate) fn run(
         // Abort the open transaction. If the broker is unreachable, it aborts the transaction itself.
         let _ = processor.sender.producer.abort();
     }
+
     loop_result
 }
 
@@ -256,6 +264,7 @@ impl Processor<'_> {
                 }
                 event => event.context("reading")?,
             };
+
             let Event::Message(message) = event else {
                 self.handle_event(consumer, event)?;
                 break;
@@ -265,6 +274,7 @@ impl Processor<'_> {
                 break;
             }
         }
+
         for source in self.tasks.iter_mut().flat_map(|task| &mut task.sources) {
             if std::mem::take(&mut source.has_new_messages) {
                 source.last_message_ms = now_ms();
@@ -277,12 +287,14 @@ impl Processor<'_> {
             }
             return Ok(Some(Answer::Yes));
         }
+
         if self.last_identity_check_at.elapsed() >= IDENTITY_CHECK_INTERVAL {
             self.check_identities()?;
             // The closing write reports a failure.
             _ = self.metrics.write(&self.committed_counts.metrics());
             self.last_identity_check_at = Instant::now();
         }
+
         let delay = if self.are_mergers_apart() { MAX_COMMIT_DELAY } else { Duration::ZERO };
         let is_commit_due = self.uncommitted_messages >= self.topics.commit_rows
             || self.last_commit_at.elapsed() >= self.topics.commit_every + delay;
@@ -299,6 +311,7 @@ impl Processor<'_> {
             self.read_others_progress(consumer);
             self.warn_of_blocking(&blocking_partitions);
         }
+
         if !has_reached_end || !self.is_done() || !self.are_others_done(consumer)? {
             return Ok(None);
         }
@@ -353,6 +366,7 @@ impl Processor<'_> {
                 Ok(())
             };
         };
+
         self.last_origin = Some((origin, (task_index, source_index)));
         let Task { stage, sources } = &mut self.tasks[task_index];
         let source = &mut sources[source_index];
@@ -360,6 +374,7 @@ impl Processor<'_> {
         source.is_at_eof = false;
         source.has_new_messages = true;
         self.uncommitted_messages += 1;
+
         let Some(outcome) = self.reader.process(source, message, stage)? else { return Ok(()) };
 
         self.counts.read += 1;
@@ -385,6 +400,7 @@ impl Processor<'_> {
                     let error = Error::invalid(context, invalid);
                     return Err(error.hint("--reject topic:NAME keeps bad rows and continues").into());
                 };
+
                 let offset = message.offset().to_string();
                 let partition = message.partition().to_string();
                 let (field, reason) = match &invalid {
@@ -401,6 +417,7 @@ impl Processor<'_> {
                 self.sender.send_copy(topic, message, &headers)?;
             }
         }
+
         Ok(())
     }
 
@@ -410,6 +427,7 @@ impl Processor<'_> {
         let Some(merger) = self.mergers.get_mut(&message.partition()) else { return Ok(()) };
         self.parts_at_eof.remove(&message.partition());
         self.uncommitted_messages += 1;
+
         let partition = TopicPartition::new(&self.parts_topic, message.partition());
         let message_value = message.value().unwrap_or_default();
         let sender = std::cell::RefCell::new(&mut self.sender);
@@ -517,6 +535,7 @@ impl Processor<'_> {
         self.reader.parser.expected_fields.check_sample().context("reading")?;
         self.last_commit_at = Instant::now();
         self.uncommitted_messages = 0;
+
         let mut offsets = BTreeMap::new();
         // Send all partial aggregates before any watermark, so that no window closes before those read with
         // that watermark arrive.
@@ -527,10 +546,12 @@ impl Processor<'_> {
                 .engine
                 .drain_partials(&mut |key, part| self.sender.send_part(&self.parts_topic, key, &part));
         }
+
         self.observe_ends();
         let last_commit = Some(LastCommit::now(!self.topics.until_end));
         self.is_watermark_held =
             self.has_news() && self.resume_partitions(consumer).context("looking for new messages")?;
+
         for Task { stage, sources } in &mut self.tasks {
             for source in sources {
                 let latest_us = stage.engine.latest_us(source.stage_index);
@@ -548,6 +569,7 @@ impl Processor<'_> {
                 } else if source.next_offset == source.committed_offset {
                     continue;
                 }
+
                 source.set_status(status);
                 source.committed_offset = source.next_offset;
                 let source_metadata = SourceMetadata {
@@ -566,6 +588,7 @@ impl Processor<'_> {
                 offsets.insert(source.id.clone(), CommittedOffset { offset: source.next_offset, metadata });
             }
         }
+
         self.finish_results();
         let mut delete_before = BTreeMap::new();
         for (number, merger) in &mut self.mergers {
@@ -583,6 +606,7 @@ impl Processor<'_> {
                 offsets.insert(partition, CommittedOffset { offset: merger.next_offset, metadata });
             }
         }
+
         self.sender.check()?;
         self.counts.rows += std::mem::take(&mut self.sender.row_count);
         if self.sender.late_row_count > 0 {
@@ -591,15 +615,18 @@ impl Processor<'_> {
                 self.sender.late_row_count
             ));
         }
+
         self.counts.late_rows += std::mem::take(&mut self.sender.late_row_count);
         if offsets.is_empty() && !self.sender.producer.in_transaction() {
             return Ok(());
         }
+
         self.sender.producer.begin().map_err(Failure::Kafka)?;
         let group = consumer.group_metadata().map_err(Failure::Kafka)?;
         self.sender.producer.send_offsets(&offsets, group).map_err(Failure::Kafka)?;
         self.sender.producer.commit().map_err(Failure::Kafka)?;
         self.committed_counts = self.counts;
+
         if !delete_before.is_empty() {
             // The messages before a snapshot are never replayed. They remain if deleting is not permitted.
             let delete_result =

@@ -378,6 +378,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if cfg!(minimal_build) && (args.kafka || args.to.is_some()) {
         return Err(FailureReason::not_in_minimal_build("Kafka")).context("reading arguments");
     }
+
     let run_result = run::run(&job, args, out, &mut counts).map(|()| Answer::Yes);
     finish(args, &counts, args.late.as_ref(), run_result)
 }

@@ -140,6 +140,7 @@ impl Merger {
         for source in 0..source_count {
             engine.register_partition(source);
         }
+
         Ok(Self {
             engine,
             metadata,
@@ -177,6 +178,7 @@ impl Merger {
                     _ => Ok(false),
                 }
             })?;
+
             merger.engine =
                 Engine::restore(plan.clone(), &snapshot_state).invalid(format!("restoring {partition}"))?;
             for source in 0..source_count {
@@ -184,6 +186,7 @@ impl Merger {
             }
             merger.snapshot_bytes = snapshot_state.len();
         }
+
         replay(connection, partition, replay_from, next_offset, &mut |message| {
             merger.process(
                 partition,
@@ -226,6 +229,7 @@ impl Merger {
             PartsMessage::Idle(source) => self.engine.mark_idle(source, sink),
             PartsMessage::Snapshot { .. } => {}
         }
+
         Ok(())
     }
 
@@ -261,6 +265,7 @@ pub(crate) fn replay(
     if from >= to {
         return Ok(());
     }
+
     let context = || format!("reading {partition} again from {from}");
     let consumer = Consumer::assigned(
         connection,
@@ -269,6 +274,7 @@ pub(crate) fn replay(
         &[(partition.clone(), from)].into_iter().collect(),
     )
     .context(context())?;
+
     let mut last_message_at = Instant::now();
     loop {
         match consumer.poll(Duration::from_millis(100)).context(context())? {
@@ -314,9 +320,11 @@ mod tests {
         ] {
             assert_eq!(PartsMessage::decode(&message.encode()), Some(message));
         }
+
         for foreign_bytes in [&b""[..], b"{}", b"\x02", b"\x03\x00\x00\x00", b"\x04\x00"] {
             assert_eq!(PartsMessage::decode(foreign_bytes), None);
         }
+
         let snapshot_state = vec![7; SNAPSHOT_CHUNK_BYTES + 1];
         let chunks: Vec<_> = PartsMessage::snapshot_chunks(5, &snapshot_state).collect();
         assert!(matches!(

@@ -233,6 +233,7 @@ impl RowParser {
             }
             return;
         };
+
         let mut start = 0;
         let mut values = self.field_selectors[0].empty_slots();
         while start < block_text.len() {
@@ -251,6 +252,7 @@ impl RowParser {
                 let parse_result = self.parse_line(&line, &mut scratch, batch);
                 batch.push_line(start, line_len, parse_result);
             }
+
             start += line_len + 1;
         }
     }
@@ -279,6 +281,7 @@ impl RowParser {
         let mut padded_row = std::mem::take(&mut scratch.padded_row);
         padded_row.clear();
         padded_row.extend([simdutf8::basic::from_utf8(line).unwrap_or_default(), ROW_PADDING]);
+
         let mut field_values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[0]));
         // Try the fast path for rows with the same layout as earlier ones. It stops at a line feed, which a
         // message's value may contain.
@@ -287,6 +290,7 @@ impl RowParser {
             &mut batch.shape_cache,
             &mut field_values,
         );
+
         let parse_result = if scan_result.is_ok() && length == line.len() {
             Ok(())
         } else {
@@ -333,6 +337,7 @@ impl RowParser {
         if key.as_plain_str().is_none() || self.may_be_change(0, values) {
             return None;
         }
+
         for (index, input) in self.inputs.iter().enumerate() {
             inputs[index] = match input {
                 AggregateInput::Row => Input::Present,
@@ -344,6 +349,7 @@ impl RowParser {
                 AggregateInput::Any(_) => return None,
             };
         }
+
         Some((
             self.parse_time(&self.time_fields[0], values, &mut scratch.timestamp_parser).ok()?,
             key.quoted(),
@@ -408,9 +414,11 @@ impl RowParser {
                 changes.overlay_row(side, row, &mut values[side]);
             }
         }
+
         let values = [&values[0][..], &values[1][..]];
         let key = store_key(&self.key_fields, values, batch)?;
         let first_value = self.store_values(values, batch)?;
+
         Ok(RowEvent {
             time_us: 0,
             key,
@@ -436,6 +444,7 @@ impl RowParser {
         let topic_name = values[topic.slot]
             .text()
             .ok_or_else(|| RowError::field(topic, "expected the name of a topic"))?;
+
         let span_start = batch.span_text.len();
         batch.span_text.push_str(&topic_name);
         let side = if self.joined_topic.as_deref() == Some(&*topic_name) { Side::Right } else { Side::Left };
@@ -454,6 +463,7 @@ impl RowParser {
         let sides = [values, &[]];
         let key = store_key(if is_join { &self.join_keys[0] } else { &self.key_fields }, sides, batch)?;
         let dedupe_key = store_key(&self.dedupe_key, sides, batch)?;
+
         // A joined row is parsed again for each pair; here its values are only validated.
         let first_value = self.store_values(sides, batch)?;
         if is_join {
@@ -473,6 +483,7 @@ impl RowParser {
         let key = store_key(&self.join_keys[1], sides, batch)?;
         let first_value = self.store_values(sides, batch)?;
         store_key(&self.key_fields, sides, batch)?;
+
         Ok(RowEvent {
             time_us,
             key,
@@ -510,6 +521,7 @@ impl RowParser {
                 return Err(RowError::field(field, format!("expected a time, found {}", other.type_name())));
             }
         };
+
         if time::is_in_range(time_us) {
             Ok(time_us)
         } else {
@@ -558,6 +570,7 @@ impl RowParser {
                         }
                         Value::Bool(flag) => batch.span_text.push_str(if flag { "true" } else { "false" }),
                     }
+
                     match batch.span_from(span_start) {
                         (span_start, to) if span_start == to => StoredValue::Missing,
                         span => StoredValue::Json(span),
@@ -566,6 +579,7 @@ impl RowParser {
             };
             batch.values.push(stored_value);
         }
+
         Ok(first_index)
     }
 }
@@ -577,6 +591,7 @@ fn store_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) -> R
     if fields.is_empty() {
         return Ok((0, 0));
     }
+
     // Fast path: most keys are a single string without escapes.
     if let [field] = fields
         && let Value::Text(text) = field_value(field, values)
@@ -585,6 +600,7 @@ fn store_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) -> R
         batch.span_text.push_str(text.quoted());
         return Ok(batch.span_from(span_start));
     }
+
     store_any_key(fields, values, batch)?;
     Ok(batch.span_from(span_start))
 }
@@ -594,6 +610,7 @@ fn store_any_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) 
         if index > 0 {
             batch.span_text.push(char::from(KEY_SEPARATOR));
         }
+
         match field_value(field, values) {
             Value::Missing | Value::Null => batch.span_text.push_str("null"),
             Value::Bool(flag) => batch.span_text.push_str(if flag { "true" } else { "false" }),
@@ -607,6 +624,7 @@ fn store_any_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) 
             }
         }
     }
+
     Ok(())
 }
 
@@ -651,6 +669,7 @@ mod tests {
         let mut inputs: Vec<_> =
             numbers.iter().map(|path| AggregateInput::Number(field_ref(&mut fields, path))).collect();
         inputs.extend(other.iter().map(|path| AggregateInput::Any(field_ref(&mut fields, path))));
+
         RowParser {
             field_selectors: [fields, FieldSelector::new()],
             time_fields: [time.clone(), time],
@@ -699,6 +718,7 @@ mod tests {
             })
         };
         assert_eq!(inputs_of(r#"{"n":null}"#).as_deref(), Ok("[Nothing, Nothing]"));
+
         assert_eq!(inputs_of(r#"{"n":null,"any":"\u0041"}"#).as_deref(), Ok(r#"[Nothing, Json("\"A\"")]"#));
         assert_eq!(inputs_of(r#"{"n":"1.0"}"#), inputs_of(r#"{"n":1}"#), "numbers may be strings");
         assert_eq!(

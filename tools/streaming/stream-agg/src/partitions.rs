@@ -17,6 +17,7 @@ pub(crate) fn list_inputs(cluster: &Cluster, job: &Job, topics: &Topics) -> cli:
     for name in topics.from.iter().chain(&job.parser.joined_topic) {
         input_topics.push(cluster.wait_for_topic(name).context(format!("looking for topic {name}"))?);
     }
+
     let max_count = input_topics.iter().map(|topic| topic.partitions.len()).max().unwrap_or_default();
     if is_join
         && let Some(smaller_topic) = input_topics.iter().find(|topic| topic.partitions.len() != max_count)
@@ -30,6 +31,7 @@ pub(crate) fn list_inputs(cluster: &Cluster, job: &Job, topics: &Topics) -> cli:
             Error::invalid("joining topics", reason).hint("joined topics need the same number of partitions")
         );
     }
+
     let mut partitions = Vec::new();
     for number in 0..i32::try_from(max_count).unwrap_or(i32::MAX) {
         let with_partition = input_topics
@@ -63,6 +65,7 @@ pub(crate) fn ensure_parts_topic(
             && topic.partitions.iter().all(|partition| partition.leader.is_some());
         if has_leaders { Some(i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)) } else { None }
     };
+
     let retry = Retry::new(Duration::from_millis(50), Duration::from_millis(100))
         .timeout(connection.request_timeout());
     let no_leader = || kafka::Error::NoLeader("it has no leader".to_owned());

@@ -68,6 +68,7 @@ impl Counts {
             Some(SideOutput::Topic(name)) => Some(format!("late rows are in the topic {name}")),
             None => Some("late rows were dropped; keep them with --late FILE".to_owned()),
         };
+
         match &late_hint {
             _ if late + skipped + rejected == 0 => cli::verbose(message),
             Some(hint) if *late > 0 => cli::warn_with_hint(message, hint),
@@ -89,6 +90,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         .context("catching signals")?;
     let batch = if args.input == Input::Stdin { BatchId::current()? } else { None };
     validate_checkpoint_args(args, batch.is_some())?;
+
     let (checkpoint, saved_state) = match &args.checkpoint {
         Some(path) => {
             let (checkpoint, saved_state) = Checkpoint::open(path, batch.as_ref())?;
@@ -96,6 +98,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         }
         None => (None, None),
     };
+
     let stop = Arc::new(stop);
     let context = format!("reading {}", args.input);
     let input_file = if checkpoint.is_some() && batch.is_none() {
@@ -103,6 +106,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     } else {
         None
     };
+
     let (mut header, stage) = match saved_state {
         None => {
             let engine = Engine::new(job.plan.clone()).invalid("reading arguments")?;
@@ -117,12 +121,14 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
             (header, Stage::restore(job, &state).invalid(context)?)
         }
     };
+
     *counts = header.counts;
     if batch.is_some() {
         // Each batch is a separate input.
         header.offset_bytes = 0;
         header.lines = 0;
     }
+
     let lines = match &input_file {
         Some(file) => {
             file.verify(&header)?;
@@ -133,6 +139,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         }
         None => input::open(args, &stop)?,
     };
+
     // A resumed run has already checked the first rows for the expected fields.
     let lines = if header.lines == 0 { lines.with_name_checker(job.expected_fields.clone()) } else { lines };
     let open_output =
@@ -155,6 +162,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         in_batch: batch.is_some(),
         header,
     };
+
     let pool = WorkerPool::new();
     let parse = |task| parse_task(job, task);
     let process_result = thread::scope(|scope| {
@@ -164,6 +172,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         }
         aggregator.process_all(lines, args, checkpoint.as_ref(), &pool, &parse)
     });
+
     // Write the rows produced before a failure ahead of its error message.
     let flush_result = aggregator.flush();
     *counts = aggregator.counts;
@@ -179,6 +188,7 @@ fn validate_checkpoint_args(args: &Args, in_batch: bool) -> cli::Result<()> {
         (None, true) if args.at_eof != Some(AtEof::Flush) => "windows would end with every batch",
         _ => return Ok(()),
     };
+
     let hint = if in_batch {
         "keep them open with --checkpoint FILE, or end them with --at-eof flush"
     } else {
@@ -197,6 +207,7 @@ fn open_spill(args: &Args, job: &Job, in_batch: bool, spilled: SpillIndex) -> cl
         return Err(Error::invalid("continuing from the checkpoint", reason)
             .hint("use the same --max-state as before"));
     };
+
     let max_bytes = usize::try_from(max_state.bytes).unwrap_or(usize::MAX);
     if let Some(path) = &args.checkpoint {
         let mut spill = Spill::open(&checkpoint::spill_path(path), spilled, max_bytes, &job.plan)?;
@@ -205,6 +216,7 @@ fn open_spill(args: &Args, job: &Job, in_batch: bool, spilled: SpillIndex) -> cl
         }
         return Ok(Some(spill));
     }
+
     let dir = args.spool.clone().unwrap_or_else(std::env::temp_dir);
     Spill::new(&dir, max_bytes, &job.plan).map(Some)
 }
@@ -276,6 +288,7 @@ impl Aggregator<'_> {
                 }
                 return Err(Error::unavailable(&self.context, self.stop.reason()));
             }
+
             if let Some(checkpoint) = checkpoint
                 && !self.in_batch
                 && last_checkpoint_at.elapsed() >= checkpoint_interval
@@ -286,11 +299,13 @@ impl Aggregator<'_> {
             if self.out.is_closed() {
                 return Ok(());
             }
+
             if let Some(mut task) = pool.try_collect() {
                 self.process_block(&mut task)?;
                 spare_tasks.push(task);
                 continue;
             }
+
             let in_flight = pool.in_flight();
             // Finish the pending blocks before blocking on more input.
             if !has_more || in_flight >= max_in_flight || (in_flight > 0 && !lines.input().is_ready()) {
@@ -300,21 +315,25 @@ impl Aggregator<'_> {
                 pool.run_one_or_wait(parse);
                 continue;
             }
+
             if in_flight == 0 && !lines.input().is_ready() {
                 self.flush()?;
             }
+
             has_more = match lines.fill() {
                 Ok(has_more) => has_more,
                 // The start of the loop reports the interruption.
                 Err(_) if self.stop.is_requested() => continue,
                 Err(error) => return Err(error).context(&self.context),
             };
+
             let ParseTask { block, batch, .. } = spare_tasks.pop().unwrap_or_default();
             if let Some(block) = lines.next_block(block) {
                 let should_combine = self.spill.is_none() && self.combine_backoff.should_try();
                 pool.submit(ParseTask { block, batch, should_combine, combined: None });
                 continue;
             }
+
             // The current line is incomplete. Read line by line, so that an overlong line is discarded while
             // it is read.
             while pool.in_flight() > 0 {
@@ -328,6 +347,7 @@ impl Aggregator<'_> {
                 self.position = (lines.offset(), lines.line_count());
             }
         }
+
         cli::warn_missing_fields(lines.name_checker());
         self.stage.warn_of_future_rows();
         let should_flush = args.at_eof != Some(AtEof::Keep) && (!self.in_batch || args.at_eof.is_some());
@@ -337,10 +357,12 @@ impl Aggregator<'_> {
             self.process_line(&line)?;
             self.position = (lines.offset(), lines.line_count());
         }
+
         if should_flush {
             if let Some(spill) = &mut self.spill {
                 spill.spill_if_needed(&mut self.stage.engine, true)?;
             }
+
             let rows = &mut self.output_buffer;
             let job = self.job;
             let row_count = &mut self.counts.rows;
@@ -352,6 +374,7 @@ impl Aggregator<'_> {
             });
             self.emit_spilled(i64::MAX)?;
         }
+
         self.flush()?;
         match checkpoint {
             Some(checkpoint) => self.write_checkpoint(checkpoint, should_flush),
@@ -380,12 +403,14 @@ impl Aggregator<'_> {
             }
             self.job.parser.parse_block(block, batch);
         }
+
         if *should_combine {
             self.combine_backoff.record(false);
         }
         for event in &batch.events {
             self.process_event(batch, event.result.as_ref().map_err(|error| &**error), &event.line(block))?;
         }
+
         self.position = block.end_position(batch.line_count as u64);
         self.stage.expire();
         match &mut self.spill {
@@ -426,6 +451,7 @@ impl Aggregator<'_> {
                 write_row(row, job, rows, row_count);
             }
         };
+
         let outcome = event.map(|event| {
             let partition_index = self.stage.event_partition_index(batch, event);
             self.stage.process(partition_index, batch, event, line.bytes, event.time_us, &mut sink)
@@ -443,6 +469,7 @@ impl Aggregator<'_> {
             Ok(Err(error)) => self.reject_line(line, &error)?,
             Err(error) => self.reject_line(line, error)?,
         }
+
         let watermark_us = self.stage.engine.watermark_us().unwrap_or(i64::MIN);
         if self.spill.as_ref().is_some_and(|spill| spill.has_closed_window(watermark_us)) {
             self.emit_spilled(watermark_us)?;
@@ -462,6 +489,7 @@ impl Aggregator<'_> {
             self.counts.read -= 1;
             return Ok(());
         }
+
         let context = || format!("{} line {}", self.context, line.number);
         let is_change = matches!(error, RowError::Change(_));
         if *error == RowError::NoRow
@@ -470,14 +498,17 @@ impl Aggregator<'_> {
             self.counts.skipped += 1;
             return Ok(());
         }
+
         if is_change {
             self.counts.read -= 1;
             return Err(Error::invalid(context(), error).hint(changes::HINT));
         }
+
         self.counts.rejected += 1;
         let Some(reject) = &mut self.reject_file else {
             return Err(Error::invalid(context(), error).hint("--reject FILE keeps bad rows and continues"));
         };
+
         let mut json =
             serde_json::to_vec(&crate::parse::reject_record(line, error)).invalid("writing a record")?;
         json.push(b'\n');
@@ -523,9 +554,11 @@ impl Aggregator<'_> {
             spilled: spill_index,
             ..std::mem::take(&mut self.header)
         };
+
         if let Some(file) = &self.input_file {
             file.update_checksums(&mut self.header)?;
         }
+
         checkpoint.write(&self.header, &self.stage.save())?;
         // The state from before a batch needs its ranges of the spill file until the next batch arrives.
         self.spill.as_mut().filter(|_| !self.in_batch).map_or(Ok(()), Spill::deallocate_obsolete)
@@ -552,6 +585,7 @@ pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, row_count: &mut
     rows.push_str("\",\"window_end\":\"");
     time::write_rfc3339(row.end_us, rows);
     rows.push('"');
+
     let key_values = row.key.split(|byte| *byte == KEY_SEPARATOR);
     for (name, value) in job.key_names.iter().zip(key_values) {
         write_field(rows, name, &String::from_utf8_lossy(value));
@@ -559,6 +593,7 @@ pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, row_count: &mut
     for (name, value) in job.aggregate_names.iter().zip(row.values()) {
         write_field(rows, name, &value);
     }
+
     write_field(rows, "\"rev\"", &row.revision.to_string());
     write_field(rows, "\"final\"", if row.is_final { "true" } else { "false" });
     rows.push_str("}\n");

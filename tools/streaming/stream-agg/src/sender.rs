@@ -74,6 +74,7 @@ impl<'a> Sender<'a> {
         let producer = open_producer(connection, topics)?;
         let output_partition_count =
             producer.partition_count(&topics.to).context(format!("looking for topic {}", topics.to))?;
+
         Ok(Self {
             producer,
             output_partition_count,
@@ -103,6 +104,7 @@ impl<'a> Sender<'a> {
         if part.len() <= MAX_PART_BYTES {
             return self.send(topic, None, Some(key), &PartsMessage::Part(part).encode());
         }
+
         match event_windows::split_partial(&self.job.plan, part, MAX_PART_BYTES) {
             Ok(chunks) => {
                 for chunk in chunks {
@@ -135,9 +137,11 @@ impl<'a> Sender<'a> {
         let mut key_json = std::mem::take(&mut self.key_buffer);
         row_json.clear();
         key_json.clear();
+
         let row_count = if is_late { &mut self.late_row_count } else { &mut self.row_count };
         write_row(row, self.job, &mut row_json, row_count);
         write_row_key(row, self.job, &mut key_json);
+
         let key = key_json.as_bytes();
         let value = row_json.trim_end().as_bytes();
         if is_late {
@@ -157,6 +161,7 @@ impl<'a> Sender<'a> {
                 self.first_error.get_or_insert(error);
             }
         }
+
         self.row_buffer = row_json;
         self.key_buffer = key_json;
     }
@@ -171,6 +176,7 @@ impl<'a> Sender<'a> {
         if let Some(encoder) = &self.encoders.value {
             encoder.encode(value_json, value.to_mut())?;
         }
+
         let partition = self.topics.partitioner.partition(&key, self.output_partition_count);
         if let Some(earlier) = self.held_results.insert(partition, [key.into_owned(), value.into_owned()]) {
             self.send_with_progress(partition, &earlier);

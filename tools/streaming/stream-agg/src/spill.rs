@@ -60,6 +60,7 @@ impl Spill {
         let windows = BTreeMap::new();
         let pending_parts = BTreeMap::new();
         let obsolete_ranges = Vec::new();
+
         Ok(Self {
             file,
             end_offset: 0,
@@ -78,6 +79,7 @@ impl Spill {
         let context = format!("reading {}", path.display());
         let mut options = OpenOptions::new();
         options.create(true).read(true).write(true).truncate(false).mode(0o600);
+
         let file = options.open(path).context(&context)?;
         let SpillIndex { end, windows, end_sha256 } = index;
         let file_bytes = file.metadata().context(&context)?.len();
@@ -87,9 +89,11 @@ impl Spill {
             return Err(Error::invalid(context, "not the file that the checkpoint belongs to")
                 .hint("remove the checkpoint to start over"));
         }
+
         file.set_len(end).context(&context)?;
         let pending_parts = BTreeMap::new();
         let obsolete_ranges = Vec::new();
+
         Ok(Self {
             file,
             end_offset: end,
@@ -112,6 +116,7 @@ impl Spill {
             }
             windows => windows.max_length_us(),
         };
+
         if plan.emit != event_windows::Emit::Final {
             return Err(Error::invalid("reading arguments", "revised windows cannot be spilled")
                 .hint("--max-state needs --emit final"));
@@ -142,6 +147,7 @@ impl Spill {
         if engine.memory_bytes() <= max_bytes {
             return Ok(());
         }
+
         self.file.seek(SeekFrom::Start(self.end_offset)).context(SPILL_CONTEXT)?;
         let mut writer = BufWriter::with_capacity(1 << 20, &self.file);
         let windows = &mut self.windows;
@@ -152,14 +158,17 @@ impl Spill {
             if write_result.is_err() {
                 return;
             }
+
             let start_us = event_windows::partial_start_and_key(&part).map_or(0, |(start_us, _)| start_us);
             let part_len = u32::try_from(part.len()).unwrap_or(u32::MAX);
             write_result = writer.write_all(&part_len.to_le_bytes()).and_then(|()| writer.write_all(&part));
+
             let ranges = windows.entry(start_us).or_default();
             if current_window != Some(start_us) {
                 ranges.push((*end, *end));
                 current_window = Some(start_us);
             }
+
             *end += 4 + part.len() as u64;
             if let Some((_, range_end)) = ranges.last_mut() {
                 *range_end = *end;
@@ -189,6 +198,7 @@ impl Spill {
                 self.deallocate_obsolete()?;
             }
         }
+
         Ok(())
     }
 
@@ -226,6 +236,7 @@ impl Spill {
             self.end_offset = 0;
             self.obsolete_ranges = Vec::new();
         }
+
         let punch_hole_flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
         for (from, to) in self.obsolete_ranges.drain(..) {
             // If the file system cannot punch holes, the space is freed when all windows are closed.
@@ -313,6 +324,7 @@ fn merge_runs(mut runs: Vec<SortedRun>, plan: &Plan, sink: &mut impl FnMut(&Row)
         }
         event_windows::merge_partials(plan, &parts, sink).invalid(SPILL_CONTEXT)?;
     }
+
     Ok(())
 }
 

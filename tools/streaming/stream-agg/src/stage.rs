@@ -77,6 +77,7 @@ impl<'a> Stage<'a> {
         if let Some(index) = self.partitions.iter().position(is_match) {
             return index;
         }
+
         let topics = self.job.parser.joined_topic.iter().map(|name| &**name).chain([topic]);
         let known_partitions =
             topics.flat_map(|topic| (0..self.job.partition_count).map(move |number| (topic, number)));
@@ -87,6 +88,7 @@ impl<'a> Stage<'a> {
                 self.partitions.push(new_partition);
             }
         }
+
         self.partitions.iter().position(is_match).unwrap_or_default()
     }
 
@@ -116,10 +118,12 @@ impl<'a> Stage<'a> {
         } else {
             progress_us
         };
+
         // Without dedupe or join, the engine itself detects late rows.
         if self.retains_rows() && self.is_late(partition_index, time_us) {
             return Ok(Outcome::Late);
         }
+
         if event.side == Side::Left
             && let Some(dedupe) = self.dedupe.as_mut()
             && !has_null_field(batch.dedupe_key(event))
@@ -128,11 +132,13 @@ impl<'a> Stage<'a> {
             self.engine.observe_time(partition_index, progress_us, sink);
             return Ok(Outcome::Duplicate);
         }
+
         if let Some(join) = &mut self.join {
             if has_null_field(batch.key(event)) {
                 self.engine.observe_time(partition_index, progress_us, sink);
                 return Ok(Outcome::Counted);
             }
+
             let job = self.job;
             let engine = &mut self.engine;
             let pairs = &mut self.pairs;
@@ -147,6 +153,7 @@ impl<'a> Stage<'a> {
                     Err(error) => pair_error = Some(error),
                 }
             });
+
             engine.observe_time(partition_index, progress_us, sink);
             if let Some(error) = pair_error {
                 return Err(error);
@@ -159,6 +166,7 @@ impl<'a> Stage<'a> {
             }
             self.engine.observe_time(partition_index, progress_us, sink);
         }
+
         Ok(Outcome::Counted)
     }
 
@@ -216,6 +224,7 @@ impl<'a> Stage<'a> {
         if !self.retains_rows() {
             return;
         }
+
         let cutoff_us = |side: Option<Side>| {
             let is_on_side = |partition: &Partition| side.is_none_or(|side| side == self.side(partition));
             let partitions =
@@ -229,6 +238,7 @@ impl<'a> Stage<'a> {
                 .unwrap_or(i64::MIN);
             watermark_us.saturating_sub(self.job.plan.lateness_us)
         };
+
         let overall_cutoff_us = cutoff_us(None);
         let left_cutoff_us = cutoff_us(Some(Side::Left));
         let right_cutoff_us = cutoff_us(Some(Side::Right));
@@ -245,6 +255,7 @@ impl<'a> Stage<'a> {
                 .saturating_sub(window_length_us)
                 .saturating_sub(within_us.saturating_mul(2));
         }
+
         if let Some(join) = &mut self.join {
             join.evict_before(Side::Left, right_cutoff_us);
             join.evict_before(Side::Right, left_cutoff_us);
@@ -280,6 +291,7 @@ impl<'a> Stage<'a> {
             remaining_bytes = after;
             Ok::<_, RestoreError>(section)
         };
+
         let engine = next_section()?;
         let dedupe = next_section()?;
         let join = next_section()?;

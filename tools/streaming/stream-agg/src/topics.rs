@@ -90,6 +90,7 @@ impl Topics {
             ))),
             None => Ok(None),
         };
+
         let (from, to) = match step {
             Some(step) => (step.from.clone(), Some(step.to.clone())),
             None => (
@@ -107,14 +108,17 @@ impl Topics {
             }
             return Ok(None);
         };
+
         if args.row_input.is_given() {
             return Err(usage_error("the options for CSV and Parquet are for reading a file"));
         }
+
         let step_group =
             document.as_ref().zip(step).map(|(document, step)| format!("{}.{}", document.name, step.name));
         let group = args.group.clone().or(step_group).ok_or_else(|| usage_error("--from needs a --group"))?;
         let step_late_topic = document.as_ref().zip(step).map(|(document, step)| document.late_topic(step));
         let late = topic_name(&args.late)?.or(step_late_topic).unwrap_or_else(|| format!("{group}.late"));
+
         // The default ID is unique to this process. An ID that survives a restart needs `--txn-id`.
         let unique_id = || {
             format!(
@@ -125,6 +129,7 @@ impl Topics {
                     .unwrap_or_default()
             )
         };
+
         let connection =
             args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
         let connection =

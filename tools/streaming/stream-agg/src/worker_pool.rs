@@ -118,6 +118,7 @@ mod tests {
             }
             number * 2
         };
+
         let results = thread::scope(|scope| {
             let _guard = ShutdownGuard(&pool);
             for _ in 0..3 {
@@ -126,6 +127,7 @@ mod tests {
             for number in 0..100 {
                 pool.submit(number);
             }
+
             let mut results = Vec::new();
             while pool.in_flight() > 0 {
                 match pool.try_collect() {

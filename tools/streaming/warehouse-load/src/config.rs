@@ -69,6 +69,7 @@ impl LoadConfig {
                 },
             },
         };
+
         let is_lake = matches!(raw_config.source, RowSource::Lake(_));
         let needs_key = raw_config.mode == Mode::Merge;
         match (needs_key, raw_config.key_columns.is_empty()) {
@@ -77,9 +78,11 @@ impl LoadConfig {
             (false, false) => return Err(usage_error("--key only applies to --mode merge")),
             _ => {}
         }
+
         if args.row_input.is_given() && is_lake {
             return Err(usage_error("the options for input files do not apply to a lake"));
         }
+
         let RawConfig { url, password, table, key_columns, version_field, role, source, .. } = raw_config;
         let url = UrlText::read(&url)?;
         let context = "reading the database's URL";
@@ -101,6 +104,7 @@ impl LoadConfig {
             let password = password.map(|secret| cli::read_secret(&secret)).transpose()?;
             Warehouse::Postgres { url: Box::new(url), password }
         };
+
         let on_empty = step.and_then(|(_, step)| step.on_empty).map(|action| match action {
             pipeline::OnEmpty::Refill => OnEmpty::Refill,
             pipeline::OnEmpty::Continue => OnEmpty::Continue,

@@ -67,6 +67,7 @@ pub(crate) fn build(args: &DbtArgs, out: &mut Out) -> cli::Result {
         return Err(Error::invalid(format!("reading {}", args.pipeline), "it has no `dbt`")
             .hint("add dbt: {project: FOLDER}"));
     };
+
     let connection = BrokerArgs::from_documents(args.platform.clone()).connection(pipeline.kafka.as_ref())?;
     let stop = args.catch_signals()?;
 
@@ -96,6 +97,7 @@ fn run_dbt(
     if !Path::new(&project).join("dbt_project.yml").is_file() {
         return Err(Error::invalid(context, format!("{project} has no dbt_project.yml")));
     }
+
     let login = args.login(pipeline, stop)?;
     // dbt replaces any table that has the name of a model.
     if sources::schemas(pipeline, &login.session()?)?.contains(&settings.schema) {
@@ -110,6 +112,7 @@ fn run_dbt(
     for option in ["--target-path", "--log-path"] {
         command.arg(option).arg(directory.path());
     }
+
     profile::add_to(&mut command, directory.path(), &login, &settings.schema)?;
     command.stdin(Stdio::null()).stdout(std::io::stderr());
 

@@ -220,6 +220,7 @@ pub(crate) fn read_commit<E: From<Error>>(
             return Err(Error::invalid(context, reason).into());
         }
     }
+
     Ok(data_encoding::HEXLOWER.encode(&hasher.finalize()))
 }
 

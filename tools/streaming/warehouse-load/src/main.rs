@@ -377,6 +377,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let document = load_args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let step = document.as_ref().map(|pipeline| config::find_step(pipeline, load_args)).transpose()?;
+
     let deadline = load_args.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
     let stop = Arc::new(
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
@@ -442,6 +443,7 @@ fn follow(
         )
         .hint("kafka-lag shows what waits, and copy-diff what differs"));
     }
+
     if warehouse.from.is_empty() {
         return capture::follow(pipeline, warehouse, &FollowArgs::from(args), stop);
     }

@@ -49,6 +49,7 @@ impl LakeRun<'_> {
                 }
             }
         }
+
         failure.map_or(Ok(answer), Err)
     }
 

@@ -107,6 +107,7 @@ impl Bucket {
         if !is_valid_bucket || is_invalid_prefix || prefix.chars().any(char::is_control) {
             return Err(Error::InvalidUrl(format!("s3://{bucket}/{prefix}")));
         }
+
         let endpoint = options.aws.endpoint_url(crate::S3).map_err(|_| Error::InvalidEndpoint)?;
         // Amazon's wildcard certificate matches only one label, so a bucket name with dots needs path-style
         // addressing.
@@ -154,6 +155,7 @@ impl Bucket {
             let query = [("uploadId", &*upload_id)];
             let _ = self.send(&S3Request { query: &query, ..S3Request::new("DELETE", name) });
         }
+
         outcome
     }
 
@@ -176,6 +178,7 @@ impl Bucket {
             completion
                 .push_str(&format!("<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"));
         }
+
         completion.push_str("</CompleteMultipartUpload>");
         let query = [("uploadId", upload_id)];
         let request = S3Request {
@@ -184,6 +187,7 @@ impl Bucket {
             if_absent: true,
             ..S3Request::new("POST", name)
         };
+
         let response = self.send(&request)?;
         match response.status {
             412 => Ok(CreateOutcome::AlreadyExists),
@@ -259,6 +263,7 @@ impl Bucket {
                 part => file.write_all(&part?).map_err(Error::File)?,
             }
         }
+
         Ok(true)
     }
 
@@ -330,8 +335,10 @@ impl Bucket {
             if let Some(token) = &continuation {
                 query.insert(0, ("continuation-token", token));
             }
+
             let page =
                 self.fetch_text(&S3Request { name: None, query: &query, ..S3Request::new("GET", "") }, "")?;
+
             // The keys of foreign objects may have characters that XML forbids.
             let sanitized_page = xml::replace_invalid_chars(&page);
             let document = xml::parse(sanitized_page.as_ref().unwrap_or(&page).trim_start());
@@ -379,11 +386,13 @@ impl Bucket {
             let proxy =
                 if status >= 400 { response.answering_proxy().map(ToString::to_string) } else { None };
             let mut response_body = response.text(MAX_RESPONSE_BYTES).map_err(self.request_error(name))?;
+
             if !response_body.contains("<Code>")
                 && let Some(proxy) = proxy
             {
                 response_body = format!("through the proxy {proxy}");
             }
+
             match status {
                 // Another conditional write to the same key is in progress.
                 409 => Err(Error::UnexpectedResponse {
@@ -419,6 +428,7 @@ impl Bucket {
             }
             None => format!("{}/", self.root_path),
         };
+
         let query =
             s3_request.query.iter().map(|(name, value)| format!("{name}={}", percent_encode(value, "")));
         let query = query.collect::<Vec<_>>().join("&");
@@ -432,6 +442,7 @@ impl Bucket {
             S3Request { range_start: 1.., .. } | S3Request { range_end: Some(_), .. } => &[("range", &range)],
             _ => &[],
         };
+
         let separator = if query.is_empty() { "" } else { "?" };
         let request = UnsignedRequest {
             service: "s3",
@@ -440,12 +451,14 @@ impl Bucket {
             headers: extra_headers,
             body: s3_request.body.clone(),
         };
+
         let name = s3_request.name.unwrap_or_default();
         let crate::Options { region, request_timeout, .. } = &self.options.aws;
         let response = request
             .sign(credentials, region)
             .and_then(|request| self.client.send(&request, Instant::now() + *request_timeout))
             .map_err(self.request_error(name))?;
+
         match response.header("x-amz-bucket-region") {
             Some(bucket_region) if bucket_region != region && matches!(response.status(), 301 | 400) => {
                 Err(Error::WrongRegion { url: self.object_url(name), region: bucket_region.to_owned() })

@@ -48,6 +48,7 @@ pub fn ndp_solicit(source_mac: Mac, source: Ipv6Addr, target: Ipv6Addr) -> Vec<u
         message.extend([1, 1]);
         message.extend(source_mac.0);
     }
+
     let icmp_checksum = checksum(source, group, &message);
     message[2..4].copy_from_slice(&icmp_checksum.to_be_bytes());
 
@@ -88,10 +89,12 @@ fn parse_arp_claim(packet: &[u8]) -> Option<(Ipv4Addr, Mac)> {
 fn parse_ndp_claim(packet: &[u8], sender: Mac) -> Option<(Ipv6Addr, Mac)> {
     let header: [u8; 40] = read_array(packet, 0)?;
     let length = usize::from(u16::from_be_bytes([header[4], header[5]]));
+
     // A hop limit of 255 proves that no router forwarded the packet.
     if header[0] >> 4 != 6 || header[6] != ICMPV6 || header[7] != 255 {
         return None;
     }
+
     let message = packet.get(40..40 + length)?;
     let [NEIGHBOR_ADVERTISEMENT, 0] = read_array(message, 0)? else { return None };
     let source = Ipv6Addr::from(read_array::<16>(&header, 8)?);
@@ -100,6 +103,7 @@ fn parse_ndp_claim(packet: &[u8], sender: Mac) -> Option<(Ipv6Addr, Mac)> {
     if target.is_multicast() || target.is_unspecified() || checksum(source, destination, message) != 0 {
         return None;
     }
+
     let mut mac = sender;
     let mut options = &message[24..];
     while !options.is_empty() {
@@ -112,6 +116,7 @@ fn parse_ndp_claim(packet: &[u8], sender: Mac) -> Option<(Ipv6Addr, Mac)> {
         }
         options = &options[size..];
     }
+
     Some((target, mac))
 }
 
@@ -136,6 +141,7 @@ fn checksum(source: Ipv6Addr, destination: Ipv6Addr, message: &[u8]) -> u16 {
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);
     }
+
     !u16::try_from(sum).unwrap_or_default()
 }
 
@@ -167,6 +173,7 @@ mod tests {
         let mut message = vec![NEIGHBOR_ADVERTISEMENT, 0, 0, 0, 0x60, 0, 0, 0];
         message.extend(target.octets());
         message.extend(options);
+
         let icmp_checksum = checksum(source, destination, &message);
         message[2..4].copy_from_slice(&icmp_checksum.to_be_bytes());
         let mut frame = ethernet_header(MAC_A, MAC_A, ETHERTYPE_IPV6);
@@ -234,6 +241,7 @@ mod tests {
             corrupt_frame[offset] ^= 0x10;
             assert_eq!(parse_claim(&corrupt_frame), None, "{field}");
         }
+
         assert_eq!(
             parse_claim(&advertisement(target, &[OPTION_TARGET_LINK_ADDRESS, 0, 1, 2, 3, 4, 5, 6])),
             None,

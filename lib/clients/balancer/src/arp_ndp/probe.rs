@@ -60,6 +60,7 @@ pub fn probe_all(
             macs.insert(mac);
         }
     }
+
     let source = choose_source_address(&local_addresses, interface, &targets);
     let probes: Vec<(u16, Vec<u8>)> = targets
         .iter()
@@ -68,6 +69,7 @@ pub fn probe_all(
             IpAddr::V6(target) => (frame::ETHERTYPE_IPV6, frame::ndp_solicit(mac, source, *target)),
         })
         .collect();
+
     let ethertypes: BTreeSet<u16> = probes.iter().map(|(ethertype, _)| *ethertype).collect();
     let to_error = |errno| errno_to_error(interface, errno);
     let sockets = ethertypes
@@ -86,6 +88,7 @@ pub fn probe_all(
         }
         false
     };
+
     for _ in 0..options.rounds {
         for (ethertype, probe) in &probes {
             let socket = sockets.iter().find(|(socket_type, _)| socket_type == ethertype);
@@ -98,6 +101,7 @@ pub fn probe_all(
             break;
         }
     }
+
     Ok(holders.into_iter().map(|(address, macs)| (address, macs.into_iter().collect())).collect())
 }
 
@@ -143,6 +147,7 @@ fn receive_frames(
         if time_left.is_zero() {
             return Ok(false);
         }
+
         let mut poll_fds: Vec<PollFd> =
             sockets.iter().map(|(_, socket)| PollFd::new(socket.as_fd(), PollFlags::POLLIN)).collect();
         let time_left = PollTimeout::try_from(time_left.as_millis() + 1).unwrap_or(PollTimeout::MAX);
@@ -150,6 +155,7 @@ fn receive_frames(
             Err(Errno::EINTR) => continue,
             polled => polled?,
         };
+
         for (_, socket) in sockets {
             // Bound the frames read between deadline checks, so that a flood cannot delay the return.
             for _ in 0..64 {

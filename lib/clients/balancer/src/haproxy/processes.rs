@@ -31,6 +31,7 @@ pub fn parse(response: &str) -> Result<Vec<LbWorker>, Error> {
             processes.push(parse_row(line, &state).ok_or_else(|| Error::InvalidResponse(first_line(line)))?);
         }
     }
+
     if processes.iter().any(|process| process.role == WorkerRole::Master) {
         Ok(processes)
     } else {
@@ -58,6 +59,7 @@ fn parse_row(line: &str, state: &ParseState) -> Option<LbWorker> {
         }
         None => (line.to_owned(), None),
     };
+
     let mut columns = line.split_whitespace();
     let pid = columns.next()?.parse().ok()?;
     let role = match (columns.next()?, state.in_old_workers) {
@@ -68,9 +70,11 @@ fn parse_row(line: &str, state: &ParseState) -> Option<LbWorker> {
         ("worker", true) => WorkerRole::OldWorker,
         _ => return None,
     };
+
     if state.has_relative_pid {
         columns.next()?;
     }
+
     let reloads = columns.next()?.parse().ok()?;
     let uptime_s = parse_uptime(columns.next()?)?;
     Some(LbWorker {

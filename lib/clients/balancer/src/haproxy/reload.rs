@@ -31,6 +31,7 @@ impl Socket {
             Ok(_) | Err(Error::Io(_)) => {}
             Err(error) => return Err(error),
         }
+
         loop {
             match self.processes(deadline) {
                 Ok(after) => match reload_outcome(&processes_before, &after) {
@@ -44,6 +45,7 @@ impl Socket {
                 // The socket has no listener during the re-execution.
                 Err(_) => {}
             }
+
             if Instant::now() >= deadline {
                 return Err(Error::Timeout);
             }
@@ -62,6 +64,7 @@ fn reload_outcome(before: &[LbWorker], after: &[LbWorker]) -> Option<bool> {
         Some((master.reloads, master.failed_reloads.unwrap_or_default()))
     };
     let (reloads_before, _) = reload_counts(before)?;
+
     let (reloads, failed_reloads) = reload_counts(after)?;
     match (reloads > reloads_before, failed_reloads) {
         (false, _) => None,

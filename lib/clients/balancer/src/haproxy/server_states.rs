@@ -57,6 +57,7 @@ fn parse_row(line: &str) -> Option<ServerState> {
         bits if bits & DRAIN_BITS != 0 => AdminState::Drain,
         _ => AdminState::Ready,
     };
+
     let is_up = UP_STATES.contains(&operational.parse().ok()?);
     Some(ServerState {
         backend: backend.to_owned(),

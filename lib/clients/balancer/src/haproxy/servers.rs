@@ -39,9 +39,11 @@ pub fn parse(response: &str) -> Result<Vec<LbServer>, Error> {
         }
         stat_fields.insert(name, value);
     }
+
     if current_object.is_some_and(is_server) {
         servers.push(server_from_fields(&stat_fields).ok_or_else(malformed_response_error)?);
     }
+
     returning::merge_servers(&mut servers);
     Ok(servers)
 }
@@ -84,6 +86,7 @@ fn server_from_fields(fields: &HashMap<&str, &str>) -> Option<LbServer> {
     let text_field =
         |name| fields.get(name).copied().filter(|value: &&str| !value.is_empty()).map(str::to_owned);
     let number_field = |name| fields.get(name).and_then(|value| value.parse::<u64>().ok());
+
     Some(LbServer {
         backend: text_field("pxname")?,
         server: text_field("svname")?,

@@ -76,10 +76,12 @@ impl Socket {
         };
         stream.set_write_timeout(Some(time_left(deadline)?)).map_err(Error::Io)?;
         stream.write_all(format!("{}{command}\n", self.command_prefix).as_bytes()).map_err(to_error)?;
+
         // The master socket of 2.6 closes only after the client has closed its side.
         let _ = stream.shutdown(Shutdown::Write);
         let mut response = Vec::new();
         let mut buffer = vec![0; 16 << 10];
+
         loop {
             stream.set_read_timeout(Some(time_left(deadline)?)).map_err(Error::Io)?;
             match stream.read(&mut buffer) {
@@ -210,6 +212,7 @@ impl Socket {
                 Err(errno) => return Err(connect_error(errno)),
             }
         }
+
         let stream = UnixStream::from(fd);
         stream.set_nonblocking(false).map_err(Error::Io)?;
         Ok(stream)

@@ -43,6 +43,7 @@ impl Daemon {
                 processes.push((pid, parent));
             }
         }
+
         processes.sort_unstable();
         let is_child = |parent: i32| processes.iter().any(|(pid, _)| *pid == parent);
         Ok(processes

@@ -40,6 +40,7 @@ pub(crate) fn instances(daemon: &Daemon, timeout: Duration) -> Result<Vec<Instan
             |dump, _| instance::from_json(dump),
         );
     }
+
     let signal = signal_number(daemon, "DATA", deadline)?.ok_or(Error::NoSignal)?;
     request_dump(
         daemon,
@@ -101,6 +102,7 @@ fn request_dump<T>(
     let timeout_error = || Error::NoDump { path: path.to_owned(), timeout_ms: timeout.as_millis() };
     let _lock = lock(path.parent().unwrap_or(path), deadline)?.ok_or_else(timeout_error)?;
     let old_owner_and_mtime = owner_and_mtime(path);
+
     // After one tick, any new write has a later modification time than the old file.
     sleep(MTIME_TICK);
     send_signal(daemon, signal, deadline)?;
@@ -120,6 +122,7 @@ fn request_dump<T>(
         previous_dump = dump;
         sleep(MTIME_TICK);
     }
+
     Err(timeout_error())
 }
 

@@ -52,12 +52,15 @@ impl Event {
             "GROUP" => VrrpScope::Group,
             _ => return Err(ParseEventError::Scope),
         };
+
         let unquoted_name = name.strip_circumfix('"', '"').unwrap_or(name);
         if unquoted_name.is_empty() {
             return Err(ParseEventError::Name);
         }
+
         let state = parse_scoped_state(state, false)?;
         let priority = priority.parse().map_err(|_| ParseEventError::Priority(priority.to_owned()))?;
+
         // keepalived writes 0 for a group, whose instances may have different priorities.
         let priority = if scope == VrrpScope::Instance { Some(priority) } else { None };
         Ok(Self { scope, name: unquoted_name.to_owned(), state, priority })
@@ -82,6 +85,7 @@ impl FromStr for Event {
                 return Self::from_arguments([kind, name, state, priority]);
             }
         };
+
         let (name, state) = rest.rsplit_once(' ').ok_or(ParseEventError::Name)?;
         let state = parse_scoped_state(state, true)?;
         if name.trim().is_empty() {
@@ -160,8 +164,10 @@ mod tests {
         assert_eq!(error_for("INSTANCE MASTER 1"), ParseEventError::Name);
         assert_eq!(error_for("INSTANCE \"x\" MASTERY 1"), ParseEventError::State("MASTERY".into()));
         assert_eq!(error_for("INSTANCE \"x\" MASTER 256"), ParseEventError::Priority("256".into()));
+
         assert_eq!(error_for("VS UP"), ParseEventError::Name);
         assert_eq!(error_for("VS [10.0.0.100]:tcp:80 MASTER"), ParseEventError::State("MASTER".into()));
+
         // Two readers of one FIFO can each get part of a line.
         assert_eq!(error_for("NSTANCE \"VI_1\" MASTER 101"), ParseEventError::Scope);
     }

@@ -89,11 +89,13 @@ pub(crate) fn from_text(dump: &str) -> Vec<Instance> {
                 last_transition: None,
             });
         }
+
         let Some(instance) = instances.last_mut() else { continue };
         // The next section of the dump starts here; its keys do not belong to the last instance.
         if indent < 3 && key != "VRRP Instance" {
             break;
         }
+
         match key {
             "State" => instance.state = crate::keepalived::parse_state(value),
             "Interface" => instance.interface = Some(value.to_owned()),
@@ -105,8 +107,10 @@ pub(crate) fn from_text(dump: &str) -> Vec<Instance> {
             _ if in_addresses && indent >= 5 => instance.vips.extend(parse_address(key)),
             _ => {}
         }
+
         in_addresses = key.starts_with("Virtual IP ") || (in_addresses && indent >= 5);
     }
+
     instances
 }
 

@@ -94,6 +94,7 @@ fn classify_io_error(error: &io::Error) -> Cause {
     use io::ErrorKind as E;
     // EMFILE and ENFILE have no kind of their own.
     const OUT_OF_DESCRIPTORS: [i32; 2] = [23, 24];
+
     match error.kind() {
         E::ConnectionRefused => Cause::Refused,
         E::ConnectionReset | E::ConnectionAborted | E::BrokenPipe => Cause::Reset,

@@ -41,6 +41,7 @@ pub(crate) fn parse(bytes: &[u8]) -> HeadStatus {
         if unparsed_bytes[..prefix_len] != b"HTTP/1."[..prefix_len] {
             return HeadStatus::Invalid("the answer is not HTTP/1");
         }
+
         let Some(length) =
             unparsed_bytes.windows(4).position(|window| window == b"\r\n\r\n").map(|end| end + 4)
         else {
@@ -50,6 +51,7 @@ pub(crate) fn parse(bytes: &[u8]) -> HeadStatus {
                 HeadStatus::Partial
             };
         };
+
         match parse_head(&unparsed_bytes[..length]) {
             Some(Head { status: 100 | 102..=199, .. }) => start += length,
             Some(head) => return HeadStatus::Complete(head, start + length),
@@ -66,6 +68,7 @@ fn parse_head(bytes: &[u8]) -> Option<Head> {
     if !digits.iter().all(u8::is_ascii_digit) || after.first().is_some_and(|&byte| byte != b' ') {
         return None;
     }
+
     let status = std::str::from_utf8(digits).ok()?.parse().ok().filter(|status| *status >= 100)?;
     let mut framing = if matches!(status, 204 | 304) { BodyFraming::Length(0) } else { BodyFraming::Close };
     for line in lines {
@@ -79,6 +82,7 @@ fn parse_head(bytes: &[u8]) -> Option<Head> {
             framing = BodyFraming::Length(std::str::from_utf8(value).ok()?.parse().ok()?);
         }
     }
+
     Some(Head { status, framing })
 }
 

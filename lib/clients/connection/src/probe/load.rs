@@ -93,6 +93,7 @@ impl LoadGenerator {
                 }
             }
         }
+
         Ok(load)
     }
 
@@ -125,6 +126,7 @@ fn run_worker(
         if stop.load(Ordering::SeqCst) {
             return samples;
         }
+
         let sent_at = Instant::now();
         let reply = target.get(sent_at + config.timeout);
         let error = match &reply.error {
@@ -158,6 +160,7 @@ mod tests {
             LoadConfig { rate: 50, timeout: Duration::from_millis(200), expected_statuses: vec![200] };
         let load = LoadGenerator::start(&target, &config).unwrap();
         thread::sleep(Duration::from_millis(620));
+
         let samples = load.finish();
         // A closed loop would have made 3 requests per worker; the rate calls for 30.
         assert!((25..=32).contains(&samples.len()), "{}", samples.len());

@@ -69,6 +69,7 @@ impl PersistentConnections {
             // Unblocks a pending read. The error from an already closed socket is harmless.
             let _ = socket.shutdown(Shutdown::Both);
         }
+
         self.connections
             .into_iter()
             .map(|(_, worker)| worker.join().unwrap_or(ConnectionOutcome::Hung))
@@ -109,6 +110,7 @@ fn monitor_connection(
                 ConnectionOutcome::Hung
             };
         }
+
         if round_trip_result.is_err() {
             return ConnectionOutcome::Closed(Instant::now());
         }

@@ -45,6 +45,7 @@ impl Target {
         if addresses.is_empty() {
             return Err(resolve_error(ErrorKind::AddrNotAvailable.into()));
         }
+
         let expected_name = server_name.unwrap_or(&url.address.host);
         let tls = if url.tls {
             let tls_name = ServerName::try_from(expected_name.to_owned());
@@ -53,6 +54,7 @@ impl Target {
         } else {
             None
         };
+
         let request = format!(
             "GET {} HTTP/1.1\r\nHost: {}\r\nUser-Agent: bareplane\r\nAccept: */*\r\nConnection: close\r\n\r\n",
             url.path, url.authority
@@ -117,6 +119,7 @@ impl Target {
                 Ok(_) => {}
             }
         }
+
         Ok(session.peer_certificates().unwrap_or_default().iter().map(|der| der.to_vec()).collect())
     }
 
@@ -205,6 +208,7 @@ fn read_head(stream: &mut Stream, buffer: &mut Vec<u8>) -> Result<(Head, usize),
             HeadStatus::Partial => {}
         }
     }
+
     Err(Failure::new(Cause::Garbled, "the head of the answer is longer than 64 KiB"))
 }
 
@@ -212,6 +216,7 @@ fn read_body(stream: &mut Stream, framing: BodyFraming, buffered: &[u8]) -> Resu
     let mut tail = buffered.to_vec();
     let mut total_bytes = buffered.len() as u64;
     let mut chunk = [0; 4096];
+
     loop {
         let is_complete = match framing {
             BodyFraming::Length(length) => total_bytes >= length,
@@ -221,6 +226,7 @@ fn read_body(stream: &mut Stream, framing: BodyFraming, buffered: &[u8]) -> Resu
         if is_complete || total_bytes >= MAX_BODY_BYTES {
             return Ok(());
         }
+
         let bytes_read = match stream.read(&mut chunk) {
             // A close without TLS `close_notify` still ends a body that is delimited by the close.
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => 0,
@@ -229,8 +235,10 @@ fn read_body(stream: &mut Stream, framing: BodyFraming, buffered: &[u8]) -> Resu
         if bytes_read == 0 {
             return if framing == BodyFraming::Close { Ok(()) } else { Err(truncated_body().into()) };
         }
+
         total_bytes += bytes_read as u64;
         tail.extend_from_slice(&chunk[..bytes_read]);
+
         // The longest terminator that is searched for has seven bytes.
         tail.drain(..tail.len().saturating_sub(16));
     }
@@ -258,6 +266,7 @@ mod tests {
         let server_cert = self_signed.cert.der().clone();
         let mut roots = RootCertStore::empty();
         roots.add(server_cert.clone()).unwrap();
+
         let provider = Arc::new(crate::tls::crypto_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), Arc::clone(&provider))
             .build()
@@ -269,6 +278,7 @@ mod tests {
             .with_client_cert_verifier(verifier)
             .with_single_cert(vec![server_cert.clone()], private_key)
             .unwrap();
+
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         thread::spawn(move || {
@@ -305,12 +315,14 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         assert_eq!(chain(address).unwrap_err().1.cause, Cause::Timeout);
+
         let ssh_server = thread::spawn(move || {
             // The connection that timed out above is still first in the backlog.
             for socket in listener.incoming().take(2) {
                 let _ = socket.unwrap().write_all(b"SSH-2.0-here\r\n");
             }
         });
+
         assert_eq!(chain(address).unwrap_err().0, Phase::Tls);
         ssh_server.join().unwrap();
         let (phase, failure) = chain(address).unwrap_err();

@@ -22,6 +22,7 @@ impl Url {
         if text.bytes().any(|byte| byte <= b' ' || byte >= 0x7f) {
             return Err(invalid_url_error("contains blanks or characters that must be percent-encoded"));
         }
+
         let (tls, rest) = match text.split_once("://") {
             Some(("https", rest)) => (true, rest),
             Some(("http", rest)) => (false, rest),
@@ -32,6 +33,7 @@ impl Url {
         if authority.contains('@') {
             return Err(invalid_url_error("contains a user name: secrets do not belong in arguments"));
         }
+
         let (host, port) =
             Address::split(authority).map_err(|_| invalid_url_error("has no usable host and port"))?;
         let address = Address { host: host.to_owned(), port: port.unwrap_or(if tls { 443 } else { 80 }) };

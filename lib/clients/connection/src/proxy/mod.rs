@@ -48,11 +48,13 @@ impl Proxy {
                 Some(value.parse().map_err(|error| format!("{name}: {error}")))
             })
         };
+
         let https = first_set(["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"]);
         let http = first_set(["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"]);
         if https.is_none() && http.is_none() {
             return Self::Direct;
         }
+
         let no_proxy = ["no_proxy", "NO_PROXY"].map(|name| variable(name).unwrap_or_default()).join(",");
         Self::Environment(Arc::new(ProxyEnvironment { https, http, no_proxy, names: Mutex::default() }))
     }
@@ -114,11 +116,13 @@ impl ProxyEnvironment {
         if let Some(ip) = literal_ip(server) {
             return is_private_address(ip);
         }
+
         let name = server.host.trim_end_matches('.').to_ascii_lowercase();
         // RFC 6761 §6.3; a container may lack the entry in /etc/hosts.
         if name.rsplit('.').next() == Some("localhost") {
             return true;
         }
+
         let names = || self.names.lock().unwrap_or_else(PoisonError::into_inner);
         let started_at = Instant::now();
         let cached = names().get(&name).copied();
@@ -127,6 +131,7 @@ impl ProxyEnvironment {
             Some(Location::Outside { expires_at }) if started_at < expires_at => return false,
             _ => {}
         }
+
         let location = match lookup() {
             Ok(addresses) if addresses.iter().any(|address| is_private_address(address.ip())) => {
                 Location::Private

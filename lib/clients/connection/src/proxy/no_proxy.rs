@@ -20,6 +20,7 @@ fn entry_matches(entry: &str, server: &Address) -> bool {
     if let Ok(network) = entry.parse::<IpNet>() {
         return server_ip.is_some_and(|ip| network.contains(&ip));
     }
+
     let bare_ip = entry.parse::<IpAddr>().map(|_| (entry, None));
     let Ok((host, port)) = bare_ip.or_else(|_| Address::split(entry)) else { return false };
     if port.is_some_and(|port| port != server.port) {
@@ -28,9 +29,11 @@ fn entry_matches(entry: &str, server: &Address) -> bool {
     if host == "*" {
         return true;
     }
+
     if let Some(ip) = server_ip {
         return host.parse::<IpAddr>().is_ok_and(|entry_ip| entry_ip.to_canonical() == ip);
     }
+
     let name = server.host.trim_end_matches('.').to_ascii_lowercase();
     let subdomains_only = host.strip_prefix("*.");
     let domain = subdomains_only.unwrap_or(host).trim_matches('.').to_ascii_lowercase();

@@ -23,6 +23,7 @@ fn the_variable_of_the_scheme_wins_over_all_proxy_and_lower_case_over_upper_case
         let expected = format!("http://{}:80", all[first].1);
         assert_eq!(route(&environment(&all[first..]), "https", "far.example", &[]), expected);
     }
+
     assert_eq!(route(&environment(&all[..2]), "http", "far.example", &[]), "direct");
     assert_eq!(route(&environment(&[("HTTP_PROXY", "a")]), "https", "far.example", &[]), "direct");
     let emptied = environment(&[("http_proxy", ""), ("HTTP_PROXY", "b")]);
@@ -43,6 +44,7 @@ fn private_addresses_and_their_names_are_reached_directly() {
             assert_eq!(route(&environment, "https", "host.example", &[ip]), expected, "{ip}");
         }
     }
+
     let environment = environment(&[("HTTPS_PROXY", "p:1")]);
     assert_eq!(route(&environment, "https", "dual.example", &["2001:db8::1", "10.0.0.1"]), "direct");
     assert_eq!(route(&environment, "https", "app.LOCALHOST.", &[]), "direct");
@@ -118,6 +120,7 @@ fn parses_the_usual_spellings_of_a_proxy() {
     ] {
         assert_eq!(text.parse::<ProxyUrl>().unwrap().url_with_credentials(), expected);
     }
+
     // The example of RFC 7617.
     let url: ProxyUrl = "Aladdin:open%20sesame@squid".parse().unwrap();
     assert_eq!(url.authorization().unwrap(), "Basic QWxhZGRpbjpvcGVuIHNlc2FtZQ==");

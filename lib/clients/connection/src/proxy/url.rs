@@ -59,6 +59,7 @@ impl FromStr for ProxyUrl {
             SCHEMES.into_iter().find(|(known, _)| known.eq_ignore_ascii_case(scheme)).ok_or_else(|| {
                 Error::invalid("the proxy's scheme is not http, https, socks4, socks4a, socks5 or socks5h")
             })?;
+
         // The last `@` ends the credentials, so a password needs no escapes for `@`, `/` or `#`.
         let (user_info, rest) = rest.rsplit_once('@').map_or((None, rest), |(user, rest)| (Some(user), rest));
         let credentials = user_info.map(|user_info| {
@@ -67,6 +68,7 @@ impl FromStr for ProxyUrl {
             let password: Vec<u8> = percent_decode_str(password).collect();
             ([user.as_slice(), b":", password.as_slice()].concat(), user.len())
         });
+
         let authority = rest.split('/').next().unwrap_or_default();
         let address = Address::with_default_port(authority, default_port)
             .map_err(|_| Error::invalid("the proxy is not a URL such as http://proxy.lan:3128"))?;

@@ -142,9 +142,11 @@ impl Handshake<'_> {
             };
             result.map_err(|error| Explanation::untrusted(&error, &self.leaf, "in the CA file"))?;
         }
+
         if checks == Checks::Dates {
             return Ok(());
         }
+
         // webpki applies name constraints only to alternative names.
         self.verify_name(!authorities.has_name_constraints(&self.leaf, self.intermediates))
     }
@@ -227,6 +229,7 @@ impl ServerCertVerifier for Verifier {
             }
             Policy::Insecure => {}
         }
+
         Ok(ServerCertVerified::assertion())
     }
 

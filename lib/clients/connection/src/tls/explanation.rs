@@ -67,6 +67,7 @@ pub fn explain_text(text: &str) -> Option<Explanation> {
     if let Some(error) = known_errors.find(|error| text.ends_with(&error.to_string())) {
         return Some(Explanation::from(&error));
     }
+
     let (problem, message) = if let Some((_, reason)) = text.split_once("invalid peer certificate: ") {
         let explained = reason.strip_circumfix("Other(OtherError(", "))");
         let explained = explained.filter(|reason| reason.contains(' ')).map(str::to_owned);
@@ -84,6 +85,7 @@ pub fn explain_text(text: &str) -> Option<Explanation> {
 /// Explains to a server why the handshake with a client failed; `None` as in [`explain`].
 pub fn explain_client(error: &(dyn StdError + 'static)) -> Option<String> {
     use AlertDescription as Alert;
+
     let message = match find_tls_error(error)? {
         rustls::Error::NoCertificatesPresented => "the client sent no certificate, which --ca-file requires",
         rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => "the client does not use TLS",
@@ -138,6 +140,7 @@ impl Explanation {
                 format!("give it with --ca-file, {}", pin_hint(leaf)),
             );
         }
+
         if let rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { time, not_after }) = error
             && check_validity(leaf, *time).is_ok()
         {
@@ -148,10 +151,12 @@ impl Explanation {
             explanation.hint =
                 Some("for an X.509 version 1 certificate, --ca-file must have the issuer itself".into());
         }
+
         if matches!(error, rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) {
             explanation.message =
                 format!("the certificate of {subject} is signed by {issuer}, which is not {source}");
         }
+
         explanation.hint = explanation.hint.map(|hint| format!("{hint}; {}", pin_hint(leaf)));
         explanation
     }
@@ -167,10 +172,12 @@ impl Explanation {
             let hint = format!("issue one with {host} as a subject alternative name, {}", pin_hint(leaf));
             return Self::new(Problem::WrongName, message, hint);
         }
+
         if names.len() > MAX_LISTED_NAMES {
             names.truncate(MAX_LISTED_NAMES);
             names.push("…".into());
         }
+
         let message =
             format!("the certificate is not valid for the name {host}, only for {}", names.join(", "));
         Self::new(Problem::WrongName, message, format!("connect by one of its names, {}", pin_hint(leaf)))
@@ -199,6 +206,7 @@ impl Explanation {
         const RENEW_HINT: &str = "renew it, or correct this host's clock";
         const CLOCK_HINT: &str = "correct the clock of this host, or of the host that issued it";
         const REISSUE_HINT: &str = "issue a new certificate";
+
         let (problem, message, hint): (_, String, _) = match error {
             E::UnknownIssuer => {
                 (Problem::UnknownIssuer, "the certificate is signed by an unknown CA".into(), CA_HINT)
@@ -247,6 +255,7 @@ impl Explanation {
                 if let Some(explanation) = inner.downcast_ref::<Self>() {
                     return explanation.clone();
                 }
+
                 // rustls does not export webpki's error type.
                 match inner.to_string().as_str() {
                     "CaUsedAsEndEntity" => {
@@ -280,6 +289,7 @@ impl From<&rustls::Error> for Explanation {
         use {AlertDescription as Alert, PeerIncompatible as Incompatible};
         const CLIENT_HINT: &str =
             "give a client certificate from a CA that the server trusts, with --cert-file and --key-file";
+
         let (problem, message, hint) = match error {
             E::InvalidCertificate(error) => return Self::from_certificate_error(error),
             E::NoCertificatesPresented => {
@@ -379,6 +389,7 @@ fn words(text: &str) -> String {
         }
         is_after_lowercase = c.is_ascii_lowercase();
     }
+
     words
 }
 

@@ -60,6 +60,7 @@ impl ClientCertVerifier for Verifier {
             check_validity(&leaf, now)?;
             return Ok(ClientCertVerified::assertion());
         }
+
         let result = if leaf.is_version_1 {
             self.authorities.verify_version_1(&leaf, now).map_err(Into::into)
         } else {

@@ -51,6 +51,7 @@ pub(super) fn verify_issuer(certificate: &Certificate, issuer: &Certificate) -> 
     let algorithms =
         ALGORITHMS.all.iter().filter(|algorithm| *algorithm.signature_alg_id() == *signature.algorithm);
     let mut algorithms = algorithms.peekable();
+
     if algorithms.peek().is_none() {
         return Err(CertificateError::UnsupportedSignatureAlgorithmContext {
             signature_algorithm_id: signature.algorithm.to_vec(),

@@ -68,6 +68,7 @@ fn server_error(text: &str) -> Error {
     let code = digits.split(|c: char| !c.is_ascii_digit()).next().and_then(|code| code.parse::<u32>().ok());
     let message = text.split_once("DB::Exception: ").map_or(text, |(_, message)| message);
     let message = message.split(", e.what()").next().unwrap_or_default().lines().next().unwrap_or_default();
+
     match code {
         Some(192..=195 | 291 | 497 | 516) => Error::invalid(message).with_code("auth"),
         Some(60) => Error::invalid(message).with_code("no_such_table"),
@@ -86,6 +87,7 @@ impl Session {
             (None, TlsMode::Prefer | TlsMode::Require) => Trust::Insecure,
             (None, _) => Trust::System,
         };
+
         let identity = files
             .identity
             .as_ref()
@@ -106,6 +108,7 @@ impl Session {
             wait_policy: wait_policy.clone(),
             rows: None,
         };
+
         let scheme = if server.uses_https() { "https" } else { "http" };
         let database = utf8_percent_encode(&server.database, NON_ALPHANUMERIC);
         hosts::connect_to_any(server, |host| {
@@ -119,6 +122,7 @@ impl Session {
     fn override_profile(&mut self) -> Result<()> {
         let conditions = REQUIRED_SETTINGS
             .map(|(name, value)| format!("name = '{name}' AND value != {}", quote(value, '\'')));
+
         // One row, which no limit cuts.
         let names = "arrayStringConcat(groupArray(name), ' ')";
         // Inside a query, the limit has the value 0.
@@ -187,6 +191,7 @@ impl super::Session for Session {
             Relation::in_schema(&self.database, row[0].clone(), is_table, row[0].clone())
         };
         let mut relations: Vec<_> = rows.iter().map(describe).collect();
+
         // As in `MySQL`, a renamed table is recognized by the names of its columns.
         let rest =
             format!("FROM system.columns WHERE database = {} GROUP BY table", quote(&self.database, '\''));
@@ -198,6 +203,7 @@ impl super::Session for Session {
         for relation in &mut relations {
             relation.id = ids.get(&relation.name).cloned().unwrap_or_default();
         }
+
         Ok(relations)
     }
 
@@ -251,6 +257,7 @@ impl super::Session for Session {
                 }
                 result => result.map_err(|error| self.network_error(&error))?,
             };
+
         if response.status() != 200 {
             let mut text = Vec::new();
             response
@@ -260,6 +267,7 @@ impl super::Session for Session {
                 .map_err(|error| self.network_error(&error))?;
             return Err(server_error(&String::from_utf8_lossy(&text)));
         }
+
         self.rows = Some((BufReader::new(response.reader()), expressions.len()));
         Ok(())
     }
@@ -272,6 +280,7 @@ impl super::Session for Session {
             Ok(_) => {}
             Err(error) => return Err(self.network_error(&error)),
         }
+
         let fields: Vec<_> =
             line.strip_suffix(b"\n").unwrap_or_default().split(|byte| *byte == b'\t').collect();
         match &fields[..] {
@@ -311,6 +320,7 @@ fn unescape_text(text: &[u8]) -> Vec<u8> {
         plain.extend(rest[..start].iter().chain(&part));
         rest = after;
     }
+
     plain.extend_from_slice(rest);
     plain
 }
@@ -359,6 +369,7 @@ fn describe_column(name: &str, sql_type: &str) -> Column {
         "Array" | "Tuple" | "Map" | "Nested" | "JSON" => (JsonType::Json, "json".to_owned()),
         _ => (JsonType::Text, "string".to_owned()),
     };
+
     let (expression, convert): (_, Option<Conversion>) = match family {
         "DateTime" | "DateTime64" => (format!("concat(toString({quoted}, 'UTC'), '+00')"), None),
         "Bool" => (format!("substring(toString({quoted}), 1, 1)"), None),
@@ -371,6 +382,7 @@ fn describe_column(name: &str, sql_type: &str) -> Column {
         "Variant" | "Dynamic" => (format!("if(isNull({quoted}), NULL, toString({quoted}))"), None),
         _ => (quoted, None),
     };
+
     Column {
         name: name.to_owned(),
         sql_type: sql_type.to_owned(),

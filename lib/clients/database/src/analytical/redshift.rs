@@ -80,6 +80,7 @@ impl super::Session for Session {
             &["column_name", "data_type", "is_nullable", "numeric_precision", "numeric_scale"],
             &rest,
         )?;
+
         let describe = |row: &Vec<String>| {
             let sql_type =
                 if row[1] == "numeric" { format!("numeric({},{})", row[3], row[4]) } else { row[1].clone() };
@@ -95,6 +96,7 @@ impl super::Session for Session {
                 "super" => (JsonType::Json, named("json")),
                 _ => (JsonType::Text, named("string")),
             };
+
             let expression = quote_identifier(&row[0]);
             Column {
                 name: row[0].clone(),

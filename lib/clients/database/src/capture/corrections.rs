@@ -38,6 +38,7 @@ impl Corrections {
                     _ => {}
                 }
             });
+
             visited.map_err(|error| Error::invalid(error.to_string()))?;
             if before.is_none() && after.is_none() {
                 return Err(Error::unavailable("the table was truncated while its snapshot started"));
@@ -52,6 +53,7 @@ impl Corrections {
                 self.rows.insert(self.key(row.as_bytes())?, Some(Row { json: row.to_owned(), json_nulls }));
             }
         }
+
         Ok(())
     }
 
@@ -117,6 +119,7 @@ mod tests {
         corrections
             .record(&batch(&[&change(a0, a1), &change(b, c), &change("null", b), &change(c, "null")]).lines)
             .unwrap();
+
         for seen in [&[a0, b, d][..], &[a1, b, d], &[a1, c, d], &[a1, b, c, d]] {
             let mut first = batch(&seen[..1]);
             let mut last = batch(&seen[1..]);
@@ -124,6 +127,7 @@ mod tests {
             corrections.apply(&mut last, true).unwrap();
             assert_eq!((first.rows, last.rows, last.lines), (0, 3, batch(&[d, a1, b]).lines), "{seen:?}");
         }
+
         assert!(
             corrections.record(&batch(&[&change("null", "null")]).lines).is_err(),
             "a truncate cannot be corrected"

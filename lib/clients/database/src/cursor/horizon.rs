@@ -78,6 +78,7 @@ pub(super) fn find_limit(
         open = watch.open_transactions()?;
         awaited = still_open(&awaited, &open);
     }
+
     if awaited.is_empty() {
         return Ok((Limit::UpTo(newest), None));
     }
@@ -92,6 +93,7 @@ pub(super) fn find_limit(
     if stored.server != current.server || stored.until.len() != current.until.len() {
         return Ok((passed, Some(current)));
     }
+
     // The stored value stays until its transactions have ended. Otherwise overlapping ones would hold it for ever.
     stored.transactions = still_open(&stored.transactions, &open);
     if stored.transactions.is_empty() {

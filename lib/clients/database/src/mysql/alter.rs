@@ -81,6 +81,7 @@ pub(super) fn parse(tokens: &[Token]) -> Option<Alteration> {
     if tokens.eat(&["WAIT"]) {
         tokens.name();
     }
+
     tokens.eat(&["NOWAIT"]);
     let mut edits = Vec::new();
     for clause in split_list(tokens.0) {
@@ -91,6 +92,7 @@ pub(super) fn parse(tokens: &[Token]) -> Option<Alteration> {
     if tokens.0.iter().any(|token| token.is_keyword("PRIMARY")) {
         edits.push(ColumnEdit::PrimaryKey);
     }
+
     if edits.is_empty() { None } else { Some(Alteration::Columns(edits)) }
 }
 
@@ -157,6 +159,7 @@ impl Clause<'_> {
         if changes_all.iter().any(|keywords| self.starts_with(keywords)) {
             return None;
         }
+
         if self.eat(&["ADD"]) {
             self.eat(&["COLUMN"]);
             let if_not_exists = self.eat(&["IF", "NOT", "EXISTS"]);
@@ -191,6 +194,7 @@ impl Clause<'_> {
             let name = if has_new_name { self.name()? } else { old_name.clone() };
             edits.push(ColumnEdit::Change { old_name, name, placement: self.placement(), keeps_type: false });
         }
+
         Some(())
     }
 }

@@ -70,6 +70,7 @@ impl Binlog {
         let mut log =
             BinlogReader::open(Connection::open(server, password, &options.wait_policy)?, options.server_id)?;
         log.end().map_err(with_grant)?;
+
         let server = Server { database: log.logged_name(&server.database), ..server.clone() };
         Ok(Self {
             log,
@@ -100,6 +101,7 @@ impl Binlog {
         if key.is_empty() && !self.options.accept_no_key {
             return Ok(Err(no_key_error()));
         }
+
         // The text of such a value in a query may differ from that in the binlog.
         let is_float_key = |column: &Column| {
             key.contains(&column.name) && matches!(column.value_type, ValueType::Float | ValueType::Double)
@@ -215,6 +217,7 @@ impl ChangeLog for Binlog {
             self.log.disconnect();
             return Ok(());
         }
+
         if let Bounds::Exact(position, gtids) =
             Self::request(&self.log.server_info, "", "").current_bounds(&mut self.log.connection)?
         {
@@ -236,6 +239,7 @@ impl ChangeLog for Binlog {
                 table.mark_stale("the database has failed over soon after the snapshot");
             }
         }
+
         Ok(())
     }
 
@@ -264,6 +268,7 @@ impl ChangeLog for Binlog {
             Err(error) => return Ok(Err(error.into())),
         };
         self.router.forget(&options.table);
+
         let [schema, name] = self.router.names.logged(&options.table).map(str::to_owned);
 
         let mut connection = Connection::open_like(&self.log.connection)?;
@@ -272,6 +277,7 @@ impl ChangeLog for Binlog {
         if table::query_columns(&mut self.log.connection, &schema, &name)? != plan.catalog {
             return Err(Error::altered_during_start(&name));
         }
+
         included.definition = Some(Definition::new(&plan.catalog).to_stored());
 
         let mut snapshot = TableSnapshot::new(reader, [&schema, &name, &self.log.position.to_text()]);
@@ -279,6 +285,7 @@ impl ChangeLog for Binlog {
         if included.saw.is_some() {
             snapshot.allow_corrections();
         }
+
         let bookmark = Bookmark {
             columns: snapshot.columns.clone(),
             snapshot: included,
@@ -317,6 +324,7 @@ impl ChangeLog for Binlog {
         if self.end.is_none() && (goal == Goal::End || self.log.is_seeking()) {
             self.end = Some(self.log.end()?);
         }
+
         let has_reports = self.options.reported_table.is_some();
         if has_reports && self.router.trackers.is_empty() {
             self.router.add_trackers(tables, &mut self.log)?;
@@ -338,6 +346,7 @@ impl ChangeLog for Binlog {
                     break Progress::CaughtUp;
                 }
             }
+
             if bytes >= MAX_BATCH_BYTES
                 || is_between && (was_partial || started_at.elapsed() >= MAX_READ_TIME)
             {
@@ -347,6 +356,7 @@ impl ChangeLog for Binlog {
                     false => Progress::Partial,
                 };
             }
+
             // At the end, this only takes what has arrived.
             let timeout = if is_at_end { Duration::ZERO } else { EVENT_TIMEOUT };
             match self.log.next(timeout, &mut |log, entry| self.router.route(entry, tables, log))? {
@@ -355,6 +365,7 @@ impl ChangeLog for Binlog {
                 None => return Err(silence_error()),
             }
         };
+
         self.end.take_if(|_| progress == Progress::CaughtUp);
         self.forget_snapshots(tables);
         if progress == Progress::CaughtUp {

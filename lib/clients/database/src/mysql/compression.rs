@@ -27,6 +27,7 @@ pub(crate) fn decompress_event(event: &Event) -> Result<Option<Event>> {
 pub(super) fn rebuild_event(event: &Event, event_type: u8, parts: &[&[u8]]) -> Result<Event> {
     let header = event.header();
     let event_data = event.data();
+
     // The data is followed by a checksum. It is not verified after this point, so zeros replace it.
     let data_bytes = parts.iter().map(|part| part.len()).sum::<usize>();
     let checksum_bytes = (header.event_size() as usize).saturating_sub(EVENT_HEADER_BYTES + event_data.len());
@@ -36,11 +37,13 @@ pub(super) fn rebuild_event(event: &Event, event_type: u8, parts: &[&[u8]]) -> R
     event_bytes.push(event_type);
     event_bytes.extend(header.server_id().to_le_bytes());
     event_bytes.extend(event_size.to_le_bytes());
+
     event_bytes.extend(header.log_pos().to_le_bytes());
     event_bytes.extend(header.flags_raw().to_le_bytes());
     for part in parts {
         event_bytes.extend_from_slice(part);
     }
+
     event_bytes.resize(EVENT_HEADER_BYTES + data_bytes + checksum_bytes, 0);
     Event::read(event.fde(), &event_bytes[..])
 }
@@ -92,6 +95,7 @@ fn inflate(compressed: &[u8], max_bytes: u64) -> Result<Vec<u8>> {
     if header & 0xf8 != 0x80 || !(1..=4).contains(&length_bytes) {
         return Err(invalid_data_error("an event with an unknown compression"));
     }
+
     let (length, rest) = rest
         .split_at_checked(length_bytes)
         .ok_or_else(|| invalid_data_error("a compressed event is cut off"))?;
@@ -99,6 +103,7 @@ fn inflate(compressed: &[u8], max_bytes: u64) -> Result<Vec<u8>> {
     if length > max_bytes {
         return Err(invalid_data_error("a compressed event larger than any packet"));
     }
+
     let mut inflated_data = Vec::new();
     ZlibDecoder::new(rest).take(length + 1).read_to_end(&mut inflated_data)?;
     if inflated_data.len() as u64 != length {
@@ -187,6 +192,7 @@ mod tests {
             panic!("another event")
         };
         let mut payload = PayloadTracker::new(&parsed);
+
         // Decompress as the driver's stream does.
         let inflated_events = parsed.danger_decompress();
         assert_eq!(inflated_events, events);
@@ -197,6 +203,7 @@ mod tests {
             payload.consume(next_event.header()).unwrap();
             unread_events = &unread_events[next_event.header().event_size() as usize..];
         }
+
         assert!(payload.is_finished());
         payload.consume(parse_event(&event(33, 600, b"the next transaction")).header()).unwrap();
     }

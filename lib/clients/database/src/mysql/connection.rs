@@ -71,6 +71,7 @@ impl Connection {
             pinned_server: None,
             wait_policy: wait_policy.clone(),
         };
+
         let conn = hosts::connect_to_any(server, |host| {
             hosts::negotiate_tls(server, host, |files| {
                 let tls = files.map(|files| tls_options(server.tls.mode, files)).transpose()?;
@@ -203,6 +204,7 @@ fn login_options(server: &Server, host: &Host, password: Option<&str>) -> OptsBu
         .stmt_cache_size(0)
         .max_allowed_packet(Some(MAX_PACKET_BYTES))
         .setup(vec![SESSION_SETTINGS.to_owned(), "SET NAMES utf8mb4".to_owned()]);
+
     if let Some(name) = &server.application_name {
         opts = opts.connect_attribute("program_name", name);
     }
@@ -226,6 +228,7 @@ fn tls_options(mode: TlsMode, files: &TlsFiles) -> Result<SslOpts> {
         }
         (None, _) => return Ok(options.with_danger_accept_invalid_certs(true)),
     };
+
     let skips_name = mode != TlsMode::VerifyFull;
     Ok(options
         .with_root_certs(roots)

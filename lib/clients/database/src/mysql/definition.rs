@@ -81,6 +81,7 @@ impl Definition {
                 ColumnEdit::Add { .. } | ColumnEdit::PrimaryKey => {}
             }
         }
+
         let mut altered = Self(entries.into_iter().flatten().collect());
         for edit in edits {
             let (entry, placement) = match edit {
@@ -96,6 +97,7 @@ impl Definition {
                 }
                 _ => continue,
             };
+
             let index = match placement {
                 None => altered.0.len(),
                 Some(Placement::First) => 0,
@@ -103,6 +105,7 @@ impl Definition {
             };
             altered.0.insert(index, entry);
         }
+
         Some(altered)
     }
 
@@ -133,6 +136,7 @@ fn name_after<'a>(column: &'a str, alteration: &'a Alteration) -> Option<&'a str
             _ => {}
         }
     }
+
     Some(column)
 }
 

@@ -26,6 +26,7 @@ impl TableInfo {
             literal(schema),
             literal(table)
         );
+
         let row = connection.query_rows(&sql)?.into_iter().next().unwrap_or_default();
         let column_text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
         let table_type = column_text(0);
@@ -59,6 +60,7 @@ pub(super) fn check_settings(connection: &mut Connection) -> Result<()> {
             .with_hint(hint));
         }
     }
+
     Ok(())
 }
 
@@ -102,6 +104,7 @@ pub(super) fn encoding_gap(connection: &mut Connection, columns: &[Column]) -> R
         let message = format!("the log has the column {} in compressed form", column.name);
         return Ok(Some(Gap::fatal(message, "store the column without COMPRESSED")));
     }
+
     let Some(column) = columns.iter().find(|column| column.sql_type == "json") else { return Ok(None) };
     let setting = connection.query_rows("SHOW GLOBAL VARIABLES LIKE 'binlog_row_value_options'")?;
     if !setting.iter().flatten().flatten().any(|value| value == "PARTIAL_JSON") {
@@ -126,6 +129,7 @@ fn filter_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result
         () if !ignore_db.is_empty() => format!("binlog-ignore-db={ignore_db}"),
         () => return Ok(Vec::new()),
     };
+
     if !do_db.is_empty() && !lists_schema(&do_db) || lists_schema(&ignore_db) {
         let message = format!("the server excludes the database {schema} from its log ({setting})");
         return Ok(vec![Gap::fatal(
@@ -133,6 +137,7 @@ fn filter_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result
             "remove the setting from the server's configuration, and restart it",
         )]);
     }
+
     let message =
         format!("a TRUNCATE of {table} from another database may be missing in the log ({setting})");
     Ok(vec![Gap::minor(message, "run USE before TRUNCATE, or remove the setting")])
@@ -148,20 +153,24 @@ pub(super) fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
             |index: usize| row.get(index).and_then(Option::as_deref).unwrap_or_default().to_lowercase();
         column_text(0).contains(name) && column_text(1) == value
     };
+
     if !settings.iter().any(|row| matches_setting(row, "_updates", "off")) {
         return Ok(None);
     }
+
     let hint = "start the server with log_slave_updates (log_replica_updates), or read the primary's log";
     if settings.iter().any(|row| matches_setting(row, "wsrep_on", "on")) {
         let message = "this node's log does not have the changes of the cluster's other nodes";
         return Ok(Some(Gap::fatal(message, hint)));
     }
+
     let message = "the server is a replica, and its log does not have the replicated changes";
     for sql in ["SHOW ALL SLAVES STATUS", "SHOW REPLICA STATUS", "SHOW SLAVE STATUS"] {
         if let Ok(rows) = connection.query_rows(sql) {
             return Ok(if rows.is_empty() { None } else { Some(Gap::fatal(message, hint)) });
         }
     }
+
     let replica_status_rows = connection
         .query_rows("SHOW GLOBAL STATUS WHERE variable_name IN ('Slaves_running','Slave_running')")?;
     if replica_status_rows
@@ -170,6 +179,7 @@ pub(super) fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
     {
         return Ok(Some(Gap::fatal(message, hint)));
     }
+
     // A replication position shows that the server is or was a replica.
     let replica_position =
         connection.query_value("SELECT @@GLOBAL.gtid_slave_pos").unwrap_or_default().unwrap_or_default();
@@ -189,6 +199,7 @@ pub(super) fn cascade_gap(connection: &mut Connection, schema: &str, table: &str
     if native_key_settings.iter().any(|row| row.get(1).and_then(Option::as_deref) == Some("OFF")) {
         return Ok(None);
     }
+
     let ddl = show_create_table(connection, schema, table)?;
     let cascading_keys = cascading_foreign_keys(&ddl);
     if cascading_keys.is_empty() {
@@ -206,6 +217,7 @@ fn merge_gap(connection: &mut Connection, schema: &str, table: &str) -> Result<O
     if TableInfo::query(connection, schema, table)?.is_transactional {
         return Ok(None);
     }
+
     let sql = format!(
         "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND engine = 'MRG_MyISAM'",
         super::connection::quote_literal(schema)
@@ -217,6 +229,7 @@ fn merge_gap(connection: &mut Connection, schema: &str, table: &str) -> Result<O
             return Ok(Some(Gap::partial(message, "remove it from that table, or use --mode snapshot")));
         }
     }
+
     Ok(None)
 }
 
@@ -226,6 +239,7 @@ pub(super) fn find_standstill(connection: &mut Connection) -> Result<Option<Stri
     {
         return Ok(None);
     }
+
     // MariaDB tells this to any user, and MySQL to one with REPLICATION CLIENT.
     let count = connection.query_rows("SHOW GLOBAL STATUS LIKE 'Slaves_running'")?;
     let is_stopped = if let Some(row) = count.first() {
@@ -241,6 +255,7 @@ pub(super) fn find_standstill(connection: &mut Connection) -> Result<Option<Stri
     if !is_stopped {
         return Ok(None);
     }
+
     Ok(Some("the server is a replica, and does not replicate".to_owned()))
 }
 
@@ -286,6 +301,7 @@ mod tests {
   CONSTRAINT `b` FOREIGN KEY (`x`) REFERENCES `y` (`id`) ON DELETE SET NULL ON UPDATE CASCADE,
   CONSTRAINT `c` FOREIGN KEY (`cascade`) REFERENCES `CASCADE` (`id`)
 ) ENGINE=InnoDB";
+
         let keys = cascading_foreign_keys(ddl);
         assert_eq!(keys.len(), 2, "{keys:?}");
         assert_eq!(

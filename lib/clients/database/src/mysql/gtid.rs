@@ -48,15 +48,18 @@ impl MariadbGtidEvent {
         const HAS_COMMIT_ID: u8 = 2;
         const XA: u8 = 64 | 128;
         const START_OR_ROLLBACK_ALTER: u8 = 2 | 8;
+
         if event.header().event_type_raw() != MARIADB_GTID_EVENT {
             return None;
         }
+
         let data = event.data();
         let (sequence, data) = data.split_first_chunk()?;
         let (domain, data) = data.split_first_chunk()?;
         let (flags, data) = data.split_first()?;
         let extra_flags =
             data.get(if flags & HAS_COMMIT_ID == 0 { 0 } else { 8 }).filter(|_| flags & XA == 0);
+
         Some(Self {
             domain: u32::from_le_bytes(*domain),
             sequence: u64::from_le_bytes(*sequence),
@@ -82,6 +85,7 @@ impl GtidSet {
                 set.insert(Gtid::Mariadb(domain.parse().ok()?, server.parse().ok()?, sequence.parse().ok()?));
                 continue;
             }
+
             let (uuid, parts) = entry.split_once(':')?;
             let mut source = uuid.to_owned();
             for part in parts.split(':') {
@@ -93,6 +97,7 @@ impl GtidSet {
                 }
             }
         }
+
         Some(set)
     }
 

@@ -81,6 +81,7 @@ impl History {
         if self.has_looked_ahead || self.definition.as_ref().is_some_and(Definition::is_complete) {
             return Ok(());
         }
+
         let lookahead = self.take_lookahead(context)?;
         let later = lookahead.alterations_after(context.position);
         if later.is_empty() && !lookahead.catalog.is_empty() {
@@ -88,6 +89,7 @@ impl History {
         } else if let Some(definition) = &mut self.definition {
             definition.complete(&later, &lookahead.catalog);
         }
+
         // A table that is missing now may be created later.
         self.has_looked_ahead = !lookahead.catalog.is_empty() || !later.is_empty();
         self.lookahead = Some(lookahead);
@@ -116,15 +118,18 @@ impl History {
         if !logged.is_empty() && is_last(logged) {
             return Ok(None);
         }
+
         let catalog = table::unique_key(context.connection, context.target.schema, context.target.table)?;
         if logged.is_empty() && is_last(&catalog) && !was_altered {
             return Ok(None);
         }
+
         let lookahead = self.take_lookahead(context)?;
         let later = lookahead.alterations_after(context.position);
         let is_catalog_valid = !later.iter().any(|alteration| alteration.may_change_key())
             && catalog.iter().all(|name| self.has_column(name));
         self.lookahead = Some(lookahead);
+
         Ok(match logged {
             // The log may name another of several unique indexes than the catalog's query.
             _ if is_catalog_valid && is_last(&catalog) => None,
@@ -151,6 +156,7 @@ impl History {
             let columns = self.merge_with_known(columns, context)?;
             return Ok((self.definition.insert(Definition::new(&columns)), primary_key));
         }
+
         let types = table_map::column_types(map)?;
         self.complete(context)?;
         if self.definition.is_some() && !self.matches(&types) {
@@ -158,6 +164,7 @@ impl History {
             self.apply(&Alteration::Unknown);
             self.complete(context)?;
         }
+
         match &self.definition {
             Some(definition) if self.matches(&types) => Ok((definition, Vec::new())),
             Some(_) => Err(unknown_definition_error(
@@ -185,6 +192,7 @@ impl History {
             let is_hidden = self.is_mariadb && column.name.starts_with(HASH_COLUMN_PREFIX);
             columns.extend(merged.or((!is_hidden).then_some(column)));
         }
+
         Ok(columns)
     }
 

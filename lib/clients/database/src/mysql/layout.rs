@@ -33,9 +33,11 @@ impl Layout {
         };
         out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
         out.push(op);
+
         out.extend_from_slice(b"\",\"before\":");
         self.write_row(before, out)?;
         out.extend_from_slice(b",\"after\":");
+
         let json_nulls = self.write_row(after, out)?;
         json::write_json_nulls(json_nulls, out);
         Ok(())
@@ -49,6 +51,7 @@ impl Layout {
             {
                 continue;
             }
+
             let column = column.as_ref().ok_or_else(|| {
                 unknown_definition_error(&format!("the column {name}"), "it was changed again afterwards")
             })?;
@@ -60,6 +63,7 @@ impl Layout {
             }
             selected.push((index, column));
         }
+
         let prefixes = json::field_prefixes(selected.iter().map(|(_, column)| column.name.as_str()));
         let fields = selected
             .into_iter()
@@ -84,12 +88,14 @@ impl Layout {
             out.extend_from_slice(b"null");
             return Ok(json_nulls);
         };
+
         let partial_row_error = || {
             Error::invalid("the log only has parts of rows").with_hint("SET GLOBAL binlog_row_image = 'FULL'")
         };
         if row.len() != self.row_length {
             return Err(partial_row_error());
         }
+
         for (index, prefix, column) in &self.fields {
             out.extend_from_slice(prefix);
             let value = row.as_ref(*index).ok_or_else(partial_row_error)?;
@@ -102,6 +108,7 @@ impl Layout {
                 json_nulls.push(column.name.as_str());
             }
         }
+
         out.extend_from_slice(if self.fields.is_empty() { b"{}" } else { b"}" });
         Ok(json_nulls)
     }

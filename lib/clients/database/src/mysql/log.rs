@@ -167,6 +167,7 @@ impl BinlogReader {
                 self.seek(gtids, end);
             }
         }
+
         Ok(true)
     }
 
@@ -221,6 +222,7 @@ impl BinlogReader {
         };
         let next = self.connection.wait(async { tokio::time::timeout(timeout, stream.next()).await })?;
         self.stream = Some(stream);
+
         let Ok(next) = next else { return Ok(None) };
         let event =
             next.ok_or_else(|| Error::unavailable("the server ended the log").with_code("network"))??;
@@ -244,9 +246,11 @@ impl BinlogReader {
             self.transaction.is_uncommitted_alter = is_uncommitted_alter;
             return Ok(());
         }
+
         if let Some(decompressed) = compression::decompress_event(event).map_err(unreadable_event_error)? {
             return self.handle_event(&decompressed, handle);
         }
+
         match event.read_data().map_err(unreadable_event_error)? {
             Some(EventData::RotateEvent(rotate)) => {
                 // The first one precedes the format description, so its checksum is parsed as part of the name.
@@ -313,9 +317,11 @@ impl BinlogReader {
             Some(EventData::RowsEvent(rows)) => handle(self, Entry::Rows(&rows))?,
             _ => {}
         }
+
         if header.log_pos() > 0 {
             self.position.advance_to(header.log_pos());
         }
+
         if !self.is_in_transaction() {
             if let Some(((gtid, _), gtids)) =
                 std::mem::take(&mut self.transaction).gtid.zip(self.gtids.as_mut())
@@ -368,6 +374,7 @@ impl BinlogReader {
             }
             _ => handle(self, Entry::Statement(statement))?,
         }
+
         self.transaction.is_open &= self.transaction.is_explicit;
         Ok(())
     }
@@ -391,6 +398,7 @@ impl BinlogReader {
             Some(partition) => json::write_string(format!("{table}#P#{partition}").as_bytes(), out),
             None => json::write_string(table.as_bytes(), out),
         }
+
         out.extend_from_slice(b",\"lsn\":\"");
         json::write_escaped(self.position.file.as_bytes(), out);
         let _ = write!(out, ":{}\",\"tx\":", self.position.offset);
@@ -402,6 +410,7 @@ impl BinlogReader {
         if self.formatted_time.as_ref().is_none_or(|(seconds, _)| *seconds != self.seconds) {
             self.formatted_time = Some((self.seconds, time::rfc3339(i64::from(self.seconds) * 1_000_000)));
         }
+
         let time = self.formatted_time.as_ref().map_or("", |(_, text)| text);
         let last_field = records::partition_field(partition.is_some());
         let _ = writeln!(out, ",\"seq\":{},\"ts\":\"{time}\"{last_field}}}}}", self.transaction.change_count);

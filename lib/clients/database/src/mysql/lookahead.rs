@@ -61,6 +61,7 @@ fn scan(
     if position.has_reached(end) {
         return Ok(alterations);
     }
+
     // With the job's own server ID, the server would end the main stream. Tools such as mysqlbinlog use 0.
     let mut stream = connection.open_binlog(position.request(0)?.with_non_blocking(), "")?;
     let mut has_format_description = false;
@@ -72,6 +73,7 @@ fn scan(
         if let Some(gtid) = MariadbGtidEvent::parse(&event) {
             is_uncommitted_alter = gtid.is_uncommitted_alter;
         }
+
         let is_parsed = PARSED_EVENTS.contains(&event.header().event_type_raw());
         let decompressed = if is_parsed {
             compression::decompress_event(&event).map_err(unreadable_event_error)?
@@ -80,6 +82,7 @@ fn scan(
         };
         let event: &Event = decompressed.as_ref().unwrap_or(&event);
         let mut alteration = None;
+
         match if is_parsed { event.read_data().map_err(unreadable_event_error)? } else { None } {
             Some(EventData::FormatDescriptionEvent(_)) => {
                 has_format_description = true;
@@ -98,10 +101,12 @@ fn scan(
             }
             _ => {}
         }
+
         if event.header().log_pos() > 0 {
             position.advance_to(event.header().log_pos());
         }
         alterations.extend(alteration.map(|alteration| (position.clone(), alteration)));
     }
+
     Ok(alterations)
 }

@@ -57,6 +57,7 @@ mod tests {
         ] {
             assert!(keeps_rows(&format!("ALTER TABLE t {action}")), "{action}");
         }
+
         for action in [
             "ADD c int default 5",
             "ADD c int NOT NULL",
@@ -67,6 +68,7 @@ mod tests {
         ] {
             assert!(!keeps_rows(&format!("ALTER TABLE t {action}")), "{action}");
         }
+
         assert!(!keeps_rows("CREATE OR REPLACE TABLE t (a int)"));
     }
 }

@@ -68,6 +68,7 @@ impl ServerInfo {
             return Ok(Start::Snapshot);
         };
         let gtids = self.parse_gtids(stored.transactions.as_deref());
+
         // Earlier releases stored neither. GTIDs without a server are from a stream that had not caught up yet.
         let is_same_server =
             stored.server.as_ref().map_or(stored.transactions.is_none(), |id| *id == self.identity);
@@ -82,12 +83,14 @@ impl ServerInfo {
                 );
             }
         }
+
         let position = BinlogPosition::parse(at)
             .ok_or_else(|| Error::invalid("the state has no position in the log"))?;
         if !binlog_files(connection)?.contains(&position.file) {
             let error = binlog_purged_error(&format!("the server no longer has {}", position.file));
             return Err(if is_same_server { error } else { error.with_hint(OTHER_SERVER_HINT) });
         }
+
         let gtids = gtids.or_else(|| self.gtids_before(connection, &position));
         Ok(Start::Position(position, gtids))
     }

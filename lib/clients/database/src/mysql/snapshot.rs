@@ -42,6 +42,7 @@ impl SnapshotRequest<'_> {
             reader.execute(&lock_table)?;
             return self.current_bounds(reader);
         }
+
         reader.execute("SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")?;
         if let Some(bounds) = self.start_with_reported_position(reader)? {
             return Ok(bounds);
@@ -49,6 +50,7 @@ impl SnapshotRequest<'_> {
         if let Some(bounds) = self.start_with_lock(&lock_table, reader, control)? {
             return Ok(bounds);
         }
+
         // A GTID is listed after its commit, and a commit follows its write to the binlog.
         if let Some(executed) = self.server.executed_gtids(control)?
             && self.has_key
@@ -56,6 +58,7 @@ impl SnapshotRequest<'_> {
             reader.execute(START_TRANSACTION)?;
             return Ok(Bounds::Between(executed, current_position(control)?));
         }
+
         self.start_with_lock("FLUSH TABLES WITH READ LOCK", reader, control)?.ok_or_else(|| {
             Error::invalid("the first snapshot needs the privilege LOCK TABLES, or gtid_mode=ON and a key among the columns")
                 .with_code("auth")
@@ -75,6 +78,7 @@ impl SnapshotRequest<'_> {
         let Some((file, offset)) = value("binlog_snapshot_file").zip(offset) else {
             return reader.execute("ROLLBACK").map(|()| None);
         };
+
         let position = BinlogPosition { file: file.to_owned(), offset };
         let gtids = self.server.parse_gtids(value("binlog_snapshot_gtid_executed"));
         let gtids = gtids.or_else(|| self.server.gtids_before(reader, &position));

@@ -172,6 +172,7 @@ impl Parser<'_> {
         if self.eat_any(&["SAVEPOINT"]) {
             return Statement::Savepoint(self.take_name());
         }
+
         if self.eat_any(&["ROLLBACK"]) {
             self.eat_any(&["WORK"]);
             if !self.eat_any(&["TO"]) {
@@ -180,6 +181,7 @@ impl Parser<'_> {
             self.eat_any(&["SAVEPOINT"]);
             return Statement::RollbackTo(self.take_name());
         }
+
         if self.eat_any(&["TRUNCATE"]) {
             self.eat_any(&["TABLE"]);
             self.eat(&["IF", "EXISTS"]);
@@ -188,6 +190,7 @@ impl Parser<'_> {
         if self.eat(&["CREATE", "OR", "REPLACE"]) || self.eat_any(&["DROP"]) {
             return self.parse_drop();
         }
+
         if self.eat_any(&["RENAME"]) && self.eat_any(&["TABLE", "TABLES"]) {
             return self.parse_rename();
         }
@@ -196,6 +199,7 @@ impl Parser<'_> {
             self.eat_any(&["IGNORE"]);
             return if self.eat_any(&["TABLE"]) { self.parse_alter() } else { Statement::Other };
         }
+
         if self.eat_any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH"]) {
             // The server logs an unconditional DELETE for a MEMORY table that a restart emptied.
             let saved_tokens = self.tokens;
@@ -208,6 +212,7 @@ impl Parser<'_> {
             self.tokens = saved_tokens;
             return if self.mentions_target() { Statement::ModifyRows } else { Statement::Other };
         }
+
         Statement::Other
     }
 
@@ -226,6 +231,7 @@ impl Parser<'_> {
                 is_target |= self.eat_table_name();
             }
         }
+
         if is_target { Statement::Drop } else { Statement::Other }
     }
 
@@ -247,6 +253,7 @@ impl Parser<'_> {
             }
             self.skip();
         }
+
         match (is_old_name, is_new_name) {
             (_, true) => Statement::ReplaceTable,
             (true, false) => Statement::Drop,
@@ -267,6 +274,7 @@ impl Parser<'_> {
                     self.skip();
                     partitions.push(self.take_name());
                 }
+
                 let is_all = partitions[0].eq_ignore_ascii_case("ALL");
                 return match () {
                     () if is_target && is_all => Statement::Truncate,
@@ -275,6 +283,7 @@ impl Parser<'_> {
                     () => Statement::Other,
                 };
             }
+
             let exchanges_rows = self.eat(&["EXCHANGE", "PARTITION"]) || self.eat(&["CONVERT", "TABLE"]);
             let swaps_tablespace = ["IMPORT", "DISCARD"]
                 .iter()
@@ -282,6 +291,7 @@ impl Parser<'_> {
             if is_target && (exchanges_rows || swaps_tablespace) || exchanges_rows && self.mentions_target() {
                 return Statement::ReplaceTable;
             }
+
             if self.eat_any(&["RENAME"]) && !self.eat_any(&["COLUMN", "INDEX", "KEY"]) {
                 self.eat_any(&["TO", "AS"]);
                 match (is_target, self.eat_table_name()) {
@@ -292,6 +302,7 @@ impl Parser<'_> {
             }
             self.skip();
         }
+
         alter::parse(clauses).filter(|_| is_target).map_or(Statement::Other, Statement::Alter)
     }
 }
@@ -305,6 +316,7 @@ pub(super) fn tokenize(text: &str) -> Vec<Token> {
         let skip_past =
             |end: &str| remaining_sql.find(end).map_or("", |index| &remaining_sql[index + end.len()..]);
         let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
+
         remaining_sql = if let Some(inner) =
             ["/*!", "/*M!"].iter().find_map(|opener| remaining_sql.strip_prefix(opener))
         {
@@ -334,6 +346,7 @@ pub(super) fn tokenize(text: &str) -> Vec<Token> {
             &remaining_sql[first.len_utf8()..]
         };
     }
+
     tokens
 }
 
@@ -350,6 +363,7 @@ fn split_quoted(text: &str, quote: char) -> (String, &str) {
             return (contents, &text[index + 1..]);
         }
     }
+
     (contents, "")
 }
 
@@ -369,6 +383,7 @@ mod tests {
     #[test]
     fn classifies_statements() {
         use Statement::{Begin, Commit, Drop, ModifyRows, Other, ReplaceTable, Rollback, Truncate};
+
         let partitions =
             |names: &[&str]| Statement::TruncatePartitions(names.iter().map(|n| (*n).to_owned()).collect());
         for (text, expected) in [
@@ -417,6 +432,7 @@ mod tests {
         ] {
             assert_eq!(classify(text, "shop"), expected, "{text}");
         }
+
         assert_eq!(classify("TRUNCATE shop.t", "stock"), Truncate);
         assert_eq!(classify("TRUNCATE t", "stock"), Other);
         assert_eq!(classify("DELETE FROM t WHERE id = 1", "stock"), Other);

@@ -93,6 +93,7 @@ pub(super) fn list_relations(connection: &mut Connection, server: &Server) -> Re
     let types = query_pairs(&format!(
         "SELECT table_name, table_type FROM information_schema.tables WHERE table_schema = {schema} AND table_type <> 'SEQUENCE' ORDER BY 1"
     ))?;
+
     let ids = query_pairs(&format!(
         "SELECT MIN(table_name), SUM(CRC32(column_name)) FROM information_schema.columns WHERE table_schema = {schema}
          GROUP BY CAST(table_name AS BINARY)"
@@ -135,6 +136,7 @@ impl Reader {
                 Error::no_such_column(&options.table, name, table_columns.iter().map(|c| c.name.as_str()))
             })
         };
+
         let output_columns: Vec<&Column> = if options.columns.is_empty() {
             table_columns.iter().collect()
         } else {
@@ -143,6 +145,7 @@ impl Reader {
         let prefixes = json::field_prefixes(output_columns.iter().map(|column| column.name.as_str()));
         let fields =
             prefixes.into_iter().zip(output_columns.iter().map(|column| column.value_type.clone())).collect();
+
         let mut selected_columns: Vec<Column> =
             output_columns.iter().map(|column| (*column).clone()).collect();
         let mut sort_column_names = options
@@ -150,6 +153,7 @@ impl Reader {
             .iter()
             .map(|name| Ok(find_column(name)?.name.clone()))
             .collect::<Result<Vec<_>>>()?;
+
         let key_columns = unique_key(&mut connection, &schema, &name)?;
         let source_columns =
             column_types::describe(output_columns.iter().map(|column| column.sink_column()), &key_columns);
@@ -158,11 +162,13 @@ impl Reader {
             matches!(column.value_type, ValueType::Date | ValueType::DateTime(_) | ValueType::Timestamp(_))
         });
         let cursor_group = overlap::cursor_group(&sort_column_names, &key_columns, starts_with_time);
+
         for name in key_columns {
             if !sort_column_names.contains(&name) {
                 sort_column_names.push(name);
             }
         }
+
         let mut order = Vec::new();
         for name in &sort_column_names {
             let column = find_column(name)?.clone();
@@ -175,11 +181,13 @@ impl Reader {
                 });
             order.push(SortColumn { column, field_index: field });
         }
+
         let columns = output_columns.iter().map(|column| column.signature()).collect();
         let table = format!("{}.{}", quote_identifier(&schema), quote_identifier(&name));
         let start_bound = options.start_bound(order.len(), cursor_group)?;
         let sql =
             build_query(&options, options.selection(start_bound.as_ref()), &table, &selected_columns, &order);
+
         Ok(Self {
             connection,
             watcher: None,
@@ -217,6 +225,7 @@ impl Reader {
                 json_nulls.push(self.selected_columns[index].name.clone());
             }
         }
+
         out.extend_from_slice(b"}\n");
         json_nulls
     }
@@ -245,6 +254,7 @@ impl Reader {
         if let Some(overlap) = &mut self.options.overlap {
             overlap.commit_batch(&batch.lines, &position)?;
         }
+
         let is_late = self.options.overlap.as_ref().is_some_and(|overlap| overlap.is_late(&position[0]));
         if !is_late && !position.is_empty() {
             batch.position = Some(position);
@@ -274,6 +284,7 @@ async fn stream_rows(
     if let Err(error) = send_rows.await {
         let _ = sender.send(Err(error)).await;
     }
+
     conn
 }
 
@@ -293,6 +304,7 @@ impl RowSource for Reader {
             FROM information_schema.tables WHERE table_schema = {schema} AND table_name = {name}"
         );
         let created = self.connection.query_value(&sql)?.unwrap_or_default();
+
         // InnoDB's table ID also changes on TRUNCATE. It needs the privilege PROCESS, and the view has two names.
         for view in ["innodb_tables", "innodb_sys_tables"] {
             let sql = format!(
@@ -369,6 +381,7 @@ impl RowSource for Reader {
                     None => break None,
                 }
             };
+
             let Some(row) = row else {
                 let conn = self.connection.wait(rows.task)?;
                 self.connection.conn = Some(conn.map_err(|error| Error::unavailable(error.to_string()))?);
@@ -380,9 +393,11 @@ impl RowSource for Reader {
             self.write_row(&row, batch)?;
             last_row = Some(row);
         }
+
         if let Some(row) = last_row {
             self.finish_batch(&row, batch)?;
         }
+
         self.rows = Some(rows);
         Ok(true)
     }
@@ -395,6 +410,7 @@ fn sort_value(sort_column: &SortColumn, row: &Row) -> Result<Scalar> {
     if matches!(sort_column.column.value_type, ValueType::Bytes(_) | ValueType::Bit) {
         return Ok(Scalar::Bytes(bytes.clone()));
     }
+
     let value_text = String::from_utf8_lossy(bytes).into_owned();
     Ok(match value_text.parse() {
         Ok(number) if matches!(sort_column.column.value_type, ValueType::Int { .. }) => Scalar::Int(number),
@@ -420,6 +436,7 @@ fn build_query(
     let mut conditions: Vec<_> = nullable_columns
         .map(|sort_column| format!("{} IS NOT NULL", quote_identifier(&sort_column.column.name)))
         .collect();
+
     let to_sql = |(sort_column, scalar): (&SortColumn, &Scalar)| match scalar {
         Scalar::Int(number) => number.to_string(),
         Scalar::Real(number) => format!("{number:?}"),
@@ -446,6 +463,7 @@ fn build_query(
         },
         Scalar::Bytes(bytes) => format!("x'{}'", data_encoding::HEXLOWER.encode(bytes)),
     };
+
     // ENUM and SET values sort by their numbers but compare as text, so compare the numbers.
     let comparison_key = |sort_column: &SortColumn| match sort_column.column.value_type {
         ValueType::Enum(_) | ValueType::Set(_) => {
@@ -457,6 +475,7 @@ fn build_query(
         let strict_operator = last_operator.trim_end_matches('=');
         let position_literals: Vec<_> = order.iter().zip(position).map(to_sql).collect();
         let comparison_keys: Vec<_> = order.iter().map(comparison_key).collect();
+
         // Expand the row comparison, because the server uses no index for (a,b) > (1,2).
         let mut alternatives = Vec::new();
         for index in 0..position_literals.len() {
@@ -466,6 +485,7 @@ fn build_query(
             terms.push(format!("{} {operator} {}", comparison_keys[index], position_literals[index]));
             alternatives.push(format!("({})", terms.join(" AND ")));
         }
+
         conditions.push(format!(
             "{} {strict_operator}= {} AND ({})",
             sort_column_names[0],
@@ -473,6 +493,7 @@ fn build_query(
             alternatives.join(" OR ")
         ));
     }
+
     let select_expressions: Vec<_> = selected.iter().map(select_expression).collect();
     let mut sql = format!("SELECT {} FROM {table}", select_expressions.join(","));
     conditions.extend(options.range_conditions(quote_identifier, quote_literal));
@@ -513,6 +534,7 @@ fn lock_unchanged(connection: &mut Connection, schema: &str, table: &str) -> Res
         Err(error) if error.kind == FaultKind::Invalid => return Ok(()),
         result => result?,
     };
+
     let sql = format!(
         "SELECT column_name FROM information_schema.columns
         WHERE table_schema = {} AND table_name = {} AND extra NOT LIKE '%INVISIBLE%' ORDER BY ordinal_position",
@@ -546,6 +568,7 @@ pub(super) fn find_columns(connection: &mut Connection, schema: &str, table: &st
             Error::invalid("the URL names no database").with_hint("add /DATABASE, or use DATABASE.TABLE")
         );
     }
+
     let sql = format!(
         "SELECT column_name, column_type, is_nullable, character_set_name
         FROM information_schema.columns WHERE table_schema = {} AND table_name = {} ORDER BY ordinal_position",
@@ -565,6 +588,7 @@ pub(super) fn find_columns(connection: &mut Connection, schema: &str, table: &st
             not_null: column_text(2).as_deref() == Some("NO"),
         }
     };
+
     let mut columns: Vec<_> = rows.into_iter().map(parse_column).collect();
     if columns.iter().any(may_be_json) {
         // For a view, or without the privilege for SHOW CREATE TABLE, the columns remain text.
@@ -576,6 +600,7 @@ pub(super) fn find_columns(connection: &mut Connection, schema: &str, table: &st
             parse_column.value_type = ValueType::Json;
         }
     }
+
     Ok(columns)
 }
 
@@ -601,6 +626,7 @@ pub(super) fn unique_key(connection: &mut Connection, schema: &str, table: &str)
         quote_literal(schema),
         quote_literal(table)
     );
+
     let mut unique_indexes: Vec<(String, Vec<String>, bool)> = Vec::new();
     for row in connection.query_rows(&sql)? {
         let [Some(index), Some(column), is_usable] = &row[..] else { continue };
@@ -613,6 +639,7 @@ pub(super) fn unique_key(connection: &mut Connection, schema: &str, table: &str)
             _ => unique_indexes.push((index.clone(), vec![column.clone()], is_usable)),
         }
     }
+
     Ok(unique_indexes
         .into_iter()
         .find(|(_, _, is_usable)| *is_usable)

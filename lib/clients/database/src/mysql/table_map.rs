@@ -32,6 +32,7 @@ impl Collations {
         if let Some(cached) = self.0.get(&id) {
             return Ok(cached.clone());
         }
+
         // `MariaDB` lists the IDs of collations that serve several character sets only in the second view.
         for view in ["collations", "collation_character_set_applicability"] {
             let sql = format!(
@@ -44,6 +45,7 @@ impl Collations {
                 return Ok(found);
             }
         }
+
         Err(Error::invalid(format!("the log has the collation {id}, which the server does not list")))
     }
 }
@@ -68,6 +70,7 @@ pub(super) fn for_decoding(event: &Event, map: &TableMapEvent) -> io::Result<Tab
     let metadata: Vec<_> =
         (0..column_count).map(|index| map.get_column_metadata(index).unwrap_or_default()).collect();
     let length_bytes = |length: usize| if length < 251 { 1 } else { 3 };
+
     // The types follow the ID, the flags, two names with length and terminator, and the number of columns.
     let types_offset =
         12 + map.database_name_raw().len() + map.table_name_raw().len() + length_bytes(column_count);
@@ -83,6 +86,7 @@ pub(super) fn for_decoding(event: &Event, map: &TableMapEvent) -> io::Result<Tab
         }
         offset += bytes.len();
     }
+
     let event = compression::rebuild_event(event, event.header().event_type_raw(), &[&data])?;
     event.read_event().map(TableMapEvent::into_owned)
 }
@@ -100,6 +104,7 @@ pub(super) fn read(
     if names.is_empty() {
         return Ok(None);
     }
+
     let [mut enum_labels, mut set_labels] =
         raw_labels(map).map_err(unreadable_event_error)?.map(Vec::into_iter);
     let mut signedness = metadata.iter_signedness();
@@ -118,11 +123,13 @@ pub(super) fn read(
             Some(id) => collations.character_set(connection, id)?,
             None => CharacterSet { name: "binary".into(), max_char_bytes: 1 },
         };
+
         let labels = match column_type {
             ColumnType::MYSQL_TYPE_ENUM => enum_labels.next(),
             ColumnType::MYSQL_TYPE_SET => set_labels.next(),
             _ => None,
         };
+
         let column_metadata = map.get_column_metadata(index).unwrap_or_default();
         let mut sql_type = sql_type(column_type, column_metadata, &character_set);
         if let Some(labels) = labels {
@@ -132,9 +139,11 @@ pub(super) fn read(
         if column_type.is_numeric_type() && signedness.next() == Some(true) && sql_type != "year" {
             sql_type += " unsigned";
         }
+
         let value_type = value::parse_type(&sql_type, Charset::from_name(&character_set.name));
         columns.push(Column { name: name.clone(), sql_type, value_type, not_null: false });
     }
+
     let key_indexes =
         metadata.iter_primary_key().collect::<io::Result<Vec<_>>>().map_err(unreadable_event_error)?;
     let key_name = |index: &u64| names.get(usize::try_from(*index).ok()?).cloned();
@@ -163,6 +172,7 @@ fn raw_labels(map: &TableMapEvent) -> io::Result<[Vec<RawLabels>; 2]> {
             _ => {}
         }
     }
+
     Ok([enums, sets])
 }
 
@@ -175,6 +185,7 @@ fn decode_labels(
     if character_set == "binary" || Charset::from_name(character_set) == Charset::Utf8 {
         return Ok(labels.iter().map(|label| quote_literal(&String::from_utf8_lossy(label))).collect());
     }
+
     let character_set = quote_identifier(character_set);
     let convert = |label: &Vec<u8>| {
         format!(
@@ -182,6 +193,7 @@ fn decode_labels(
             data_encoding::HEXLOWER.encode(label)
         )
     };
+
     let mut literals = Vec::new();
     // A result has at most 4096 columns.
     for chunk in labels.chunks(1000) {
@@ -201,6 +213,7 @@ fn sql_type(column_type: ColumnType, metadata: &[u8], character_set: &CharacterS
         format!("{prefix}{name}({})", bytes / character_set.max_char_bytes.max(1))
     };
     let with_fraction = |name: &str| if first == 0 { name.to_owned() } else { format!("{name}({first})") };
+
     match column_type {
         ColumnType::MYSQL_TYPE_TINY => "tinyint".into(),
         ColumnType::MYSQL_TYPE_SHORT => "smallint".into(),
@@ -235,6 +248,7 @@ pub(super) fn merge(logged: &Column, known: &Column) -> Option<Column> {
     if logged.name != known.name {
         return None;
     }
+
     let as_in_catalog = |label: &String| label.replace(|c| c > '\u{ffff}', "?");
     let has_same_arguments = || {
         crate::column_types::arguments(&logged.sql_type) == crate::column_types::arguments(&known.sql_type)

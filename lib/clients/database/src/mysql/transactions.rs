@@ -100,6 +100,7 @@ impl Watch {
                 ),
             });
         }
+
         Ok(statements)
     }
 
@@ -110,6 +111,7 @@ impl Watch {
             FROM information_schema.innodb_trx WHERE trx_mysql_thread_id = connection_id()
                 OR NOT trx_is_read_only AND (trx_mysql_thread_id <> 0 OR trx_rows_modified > 0) ORDER BY trx_started"
         );
+
         self.connection.execute("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY")?;
         let rows = self.connection.query_rows(&sql)?;
         self.connection.execute("COMMIT")?;
@@ -124,6 +126,7 @@ impl Watch {
                 is_fresh = true;
                 continue;
             }
+
             transactions.push(match parse_session(session)? {
                 0 => OpenTransaction {
                     stage: TransactionStage::Prepared,
@@ -140,6 +143,7 @@ impl Watch {
                 },
             });
         }
+
         Ok(if is_fresh { Some(transactions) } else { None })
     }
 }
@@ -161,6 +165,7 @@ impl TransactionWatch for Watch {
             // Clients that retry in step would keep the cache alive for each other.
             std::thread::sleep(CACHE_TIME + Duration::from_millis(token % (u64::from(attempt) * 100)));
         }
+
         Err(Error::unavailable("the server does not renew its list of open transactions")
             .with_code("locked")
             .with_hint(

@@ -135,6 +135,7 @@ pub(crate) fn parse_type(column_type: &str, charset: Charset) -> ValueType {
         "int" => 32,
         _ => 64,
     };
+
     match data_type {
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => ValueType::Int { bits, unsigned },
         "decimal" => ValueType::Decimal,
@@ -167,6 +168,7 @@ fn parse_labels(column_type: &str) -> Vec<String> {
         if opener != '\'' {
             continue;
         }
+
         let mut label = String::new();
         while let Some(c) = chars.next() {
             if c == '\'' && chars.next_if_eq(&'\'').is_none() {
@@ -179,8 +181,10 @@ fn parse_labels(column_type: &str) -> Vec<String> {
                 escaped => escaped.unwrap_or(c),
             });
         }
+
         labels.push(label);
     }
+
     labels
 }
 
@@ -213,6 +217,7 @@ fn write_number(text: &[u8], out: &mut Vec<u8>) {
     if digits.is_empty() || !digits.iter().all(|byte| byte.is_ascii_digit() || *byte == b'.') {
         return json::write_text_or_bytes(text, out);
     }
+
     let leading_zeros = digits.iter().take_while(|byte| **byte == b'0').count();
     let digits = &digits[leading_zeros..];
     out.extend_from_slice(sign);
@@ -271,6 +276,7 @@ pub(crate) fn write_binlog_value(
                 .with_hint("SET GLOBAL binlog_row_value_options = ''"));
         }
     };
+
     let type_mismatch_error =
         || Error::invalid(format!("the log has {value:?} for a {value_type:?}")).with_code("schema_changed");
     match (value_type, value) {
@@ -350,6 +356,7 @@ pub(crate) fn write_binlog_value(
         }
         _ => return Err(type_mismatch_error()),
     }
+
     Ok(())
 }
 
@@ -479,6 +486,7 @@ mod tests {
         ] {
             assert_eq!(query_json(&value_type, text), binlog_json(&value_type, value), "{value_type:?}");
         }
+
         assert_eq!(binlog_json(&ValueType::Bytes(Some(3)), Value::Bytes(vec![1])), "\"AQAA\"");
     }
 }

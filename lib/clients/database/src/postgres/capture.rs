@@ -76,6 +76,7 @@ impl SlotLog {
                 .with_code("auth")
                 .with_hint(hint));
         }
+
         let may_create =
             self.owns_publication && self.holds("has_database_privilege(current_database(), 'CREATE')")?;
         if may_create || self.has_publication()? {
@@ -85,6 +86,7 @@ impl SlotLog {
             // The error then has the statements that suit this table.
             self.check_one_table(&ReadOptions { table: table.clone(), ..ReadOptions::default() })?;
         }
+
         let name = quote_identifier(&self.log.names.publication);
         Err(Error::invalid(format!("there is no publication {name}, and this user does not create it"))
             .with_code("no_publication")
@@ -150,6 +152,7 @@ impl ChangeLog for SlotLog {
         if position.file.as_ref() != Some(&self.identity) {
             return Err(lost("the stored position belongs to another slot or server"));
         }
+
         let may_have_lost_rows = self.log.resume(position)?;
         for table in tables.values_mut() {
             let snapshot_lsn = table.bookmark.snapshot.saw_until.as_deref().and_then(parse_lsn);
@@ -165,6 +168,7 @@ impl ChangeLog for SlotLog {
         if !self.has_publication()? {
             return Err(lost("the publication was dropped"));
         }
+
         let oids: Vec<_> = tables.values().map(|table| table.bookmark.oid).collect();
         let mut fingerprints = fingerprint::query(&self.log.catalog, &self.log.names.publication, &oids)?;
         for table in tables.values_mut() {
@@ -176,6 +180,7 @@ impl ChangeLog for SlotLog {
             }
             table.bookmark.fingerprint = current;
         }
+
         table::list_relations(&self.log.catalog)
     }
 
@@ -232,6 +237,7 @@ impl ChangeLog for SlotLog {
         if has_just_polled && goal == Goal::Arrived {
             return Ok(Progress::CaughtUp);
         }
+
         self.caught_up_at = None;
         let has_reports = self.options.reported_table.is_some();
         if has_reports && self.log.is_before_query() {
@@ -241,6 +247,7 @@ impl ChangeLog for SlotLog {
         let started_at = Instant::now();
         let was_partial = self.log.transaction.is_open;
         let mut bytes = 0;
+
         loop {
             match self.log.next(goal)? {
                 Event::Message(message) => {
@@ -263,6 +270,7 @@ impl ChangeLog for SlotLog {
                     return Ok(Progress::CaughtUp);
                 }
             }
+
             let is_full = bytes >= MAX_BATCH_BYTES;
             if self.log.transaction.is_open || self.log.is_in_query() {
                 if is_full {

@@ -39,5 +39,6 @@ pub(crate) fn collations(connection: &Connection, table: &str) -> Result<BTreeMa
         };
         collations.insert(row.get(0), collation);
     }
+
     Ok(collations)
 }

@@ -90,6 +90,7 @@ impl Login<'_> {
             ChannelBinding::Prefer => config::ChannelBinding::Prefer,
             ChannelBinding::Require => config::ChannelBinding::Require,
         });
+
         if let Some(address) = host.address {
             config.hostaddr(address);
         }
@@ -99,9 +100,11 @@ impl Login<'_> {
         if let Some(options) = &server.options {
             config.options(options);
         }
+
         if let Some(timeout) = server.tcp_user_timeout {
             config.tcp_user_timeout(timeout);
         }
+
         config.keepalives(server.keepalive.is_some());
         if let Some(keepalive) = server.keepalive {
             config.keepalives_idle(keepalive.idle).keepalives_interval(keepalive.interval);
@@ -114,6 +117,7 @@ impl Login<'_> {
     fn check_kind(&self, client: &Client, target: TargetSession) -> Result<()> {
         const IS_READ_ONLY: &str = "SELECT pg_catalog.current_setting('transaction_read_only')::bool";
         const IS_STANDBY: &str = "SELECT pg_catalog.pg_is_in_recovery()";
+
         let (sql, expected, reason) = match target {
             TargetSession::ReadWrite => (IS_READ_ONLY, "f", "the server is read-only"),
             TargetSession::ReadOnly => (IS_READ_ONLY, "t", "the server is not read-only"),
@@ -122,6 +126,7 @@ impl Login<'_> {
             _ => return Ok(()),
         };
         let is_expected = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(row) if row.get(0) == Some(expected));
+
         let messages = self.wait(client.simple_query(sql))??;
         messages
             .iter()

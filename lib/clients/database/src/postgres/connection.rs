@@ -83,6 +83,7 @@ impl Connection {
         let login = Login { server, password, runtime: &runtime, wait_policy };
         let (client, host) = login.connect(server.target_session.unwrap_or(default_target))?;
         let password = password.map(str::to_owned).or_else(|| server.password.clone());
+
         Ok(Self {
             client: Arc::new(client),
             runtime,
@@ -133,6 +134,7 @@ impl Connection {
         if self.is_in_transaction.get() {
             return work();
         }
+
         self.begin(READ_COMMITTED)?;
         let result = work();
         match &result {
@@ -174,6 +176,7 @@ impl Connection {
     ) -> Result<std::result::Result<RowStream, tokio_postgres::Error>> {
         let no_parameters: [(&str, Type); 0] = [];
         let mut query = pin!(self.client.query_typed_raw(sql, no_parameters));
+
         // The driver queues a request when its future is first polled.
         let early_result = query.as_mut().now_or_never();
         let client = Arc::clone(&self.client);
@@ -182,6 +185,7 @@ impl Connection {
             Some(result) => result?,
             None => self.pending_commit.set(Some(commit)),
         }
+
         self.is_in_transaction.set(false);
         early_result.map_or_else(|| self.wait(query), Ok)
     }
@@ -211,6 +215,7 @@ impl Connection {
                 }
             }
         }
+
         Err(Error::unavailable("the pool's connection is full of other clients' prepared statements"))
     }
 
@@ -241,6 +246,7 @@ impl Connection {
                 types.element_types.insert(oid, element);
             }
         }
+
         Ok(types)
     }
 }
@@ -261,6 +267,7 @@ pub(super) fn local_settings(server: &Server) -> String {
             path.split(',').map(to_literal).collect::<Vec<_>>().join(", ")
         );
     }
+
     sql
 }
 

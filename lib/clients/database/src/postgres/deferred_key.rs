@@ -38,6 +38,7 @@ impl Change {
         ] {
             out.extend_from_slice(part);
         }
+
         if let Some(row) = &self.after {
             out.extend_from_slice(&row.json_nulls);
         }
@@ -62,6 +63,7 @@ pub(super) fn reorder(changes: Vec<Change>) -> Vec<Change> {
     if !may_violate_key(&changes) {
         return changes;
     }
+
     let net_changes = net_effect(changes);
     let old_keys: HashSet<_> =
         net_changes.iter().filter_map(|change| change.keys()[0].map(<[u8]>::to_vec)).collect();
@@ -76,6 +78,7 @@ pub(super) fn reorder(changes: Vec<Change>) -> Vec<Change> {
             _ => ordered.push(change),
         }
     }
+
     ordered.sort_by_key(|change| b"duc".iter().position(|op| *op == change.op()));
     ordered
 }
@@ -105,6 +108,7 @@ fn net_effect(changes: Vec<Change>) -> Vec<Change> {
         }
         net_changes[index].after = after;
     }
+
     net_changes
 }
 

@@ -18,15 +18,18 @@ impl From<tokio_postgres::Error> for Error {
                 None => error,
             };
         }
+
         if let Some(explanation) = explain(&error) {
             return PARAMETER_NAMES.handshake_error(explanation);
         }
+
         let mut message = String::new();
         for cause in causes(&error).map(ToString::to_string) {
             if !message.contains(&cause) {
                 message = if message.is_empty() { cause } else { format!("{message}: {cause}") };
             }
         }
+
         // The driver's error kinds are private.
         if message.contains("password missing") {
             wrong_password("the server asks for a password".into())

@@ -70,6 +70,7 @@ pub(super) fn query(
         let has_schemas = connection.query_rows(sql, &[])?.iter().any(|row| row.get(0));
         connection.query_rows(&[QUERY, if has_schemas { SCHEMA_ENTRIES } else { "" }].concat(), &[&publication, &oids, &PARTITION])
     })?;
+
     let mut fingerprints = HashMap::<u32, Fingerprint>::new();
     for row in rows {
         let fingerprint = fingerprints.entry(row.get(0)).or_default();
@@ -84,6 +85,7 @@ pub(super) fn query(
             _ => fingerprint.columns = fact,
         }
     }
+
     Ok(fingerprints)
 }
 
@@ -118,6 +120,7 @@ pub(super) fn find_unlogged_change(stored: &Fingerprint, current: &Fingerprint) 
         .difference(&current.required)
         .last()
         .map(|fact| format!("{fact} was changed or removed"));
+
     let added = current.fills.difference(&stored.fills).next().map(|fact| format!("{fact} was added"));
     let replaced = replaced_versions(&stored.versions, &current.versions)
         .next()
@@ -162,6 +165,7 @@ pub(super) fn differences(
             differences.push((FindingKind::Migration, format!("{fact} was changed or removed")));
         }
     }
+
     for fact in current.fills.difference(&stored.fills).filter(|fact| is_of_selected_column(fact)) {
         differences.push((FindingKind::Migration, format!("{fact} was added")));
     }

@@ -189,6 +189,7 @@ impl Session {
         let schema = row.get(0);
         let table = row.get(1);
         let is_partitioned = row.get(2);
+
         let rows = self.0.query_rows(COLUMNS_QUERY, &[&relation.oid])?;
         let money_type = if rows.iter().any(|row| row.get::<_, u32>(2) == MONEY_OID) {
             self.money_type()?
@@ -285,6 +286,7 @@ fn decode_type(oid: u32, modifier: i32) -> ValueType {
     let type_limit = if modifier >= 4 { u32::try_from(modifier - 4).ok() } else { None };
     // An interval's modifier has its units in the upper 16 bits.
     let digits = u8::try_from(modifier & 0xffff).ok().filter(|digits| *digits <= 6).unwrap_or(6);
+
     match oid {
         16 => ValueType::Bool,
         21 => ValueType::Int(2),

@@ -136,6 +136,7 @@ impl SlotReader {
         let stored_lsn = position.at.as_deref().and_then(parse_lsn);
         self.lsn = stored_lsn.ok_or_else(|| Error::invalid("the state has no position in the log"))?;
         self.last_transaction.clone_from(&position.transactions);
+
         let differs = |stored: &Option<String>, current: &Option<String>| {
             stored.is_some() && current.is_some() && stored != current
         };
@@ -145,10 +146,12 @@ impl SlotReader {
         if has_failed_over && Slot::find(&self.catalog, name)?.is_none() {
             return Err(Slot::lost_in_failover_error(name));
         }
+
         let confirmed_lsn = self.usable_slot()?.confirmed_lsn;
         if has_failed_over && position.saw_until.as_deref().and_then(parse_lsn) > Some(confirmed_lsn) {
             return Err(lost("after a failover, the new primary may lack rows of the first snapshot"));
         }
+
         // The slot of a restored disk is behind, as is one whose last confirmation was lost. The first releases
         // stored neither the server nor the last transaction.
         let may_be_restored =
@@ -157,6 +160,7 @@ impl SlotReader {
         if is_in_doubt {
             self.lsn = timeline::resume_lsn(&self.catalog, &self.names, position, confirmed_lsn)?;
         }
+
         let flush_lsn = self.flush_lsn()?;
         if self.lsn > flush_lsn {
             return Err(lost(format!(
@@ -164,6 +168,7 @@ impl SlotReader {
                 format_lsn(flush_lsn)
             )));
         }
+
         // After a failover, the state must have the new timeline before the slot moves on it.
         if !has_failed_over {
             self.durable_lsn = self.lsn;
@@ -224,6 +229,7 @@ impl SlotReader {
         let mut slot = Slot::find(&self.catalog, name)?.ok_or_else(|| Slot::missing_error(name))?;
         slot.is_active &= !matches!(self.transport, Transport::Stream(_));
         slot.check_usable(name)?;
+
         if slot.confirmed_lsn > self.lsn {
             return Err(lost(format!(
                 "the slot {name} is at {}, ahead of the state: another reader has consumed the changes between",
@@ -272,6 +278,7 @@ impl SlotReader {
                 stream.request_keepalive();
             }
         }
+
         loop {
             let event = if self.is_polling() { self.poll()? } else { self.receive()? };
             match &event {
@@ -316,6 +323,7 @@ impl SlotReader {
             }
             _ => {}
         }
+
         !self.transaction.is_open
     }
 
@@ -338,6 +346,7 @@ impl SlotReader {
                 None => break,
             }
         }
+
         Ok(Event::CaughtUp)
     }
 
@@ -349,9 +358,11 @@ impl SlotReader {
             }
             self.advance_slot()?;
         }
+
         let Transport::Polling(connection, running) = &mut self.transport else {
             return Err(unexpected_response());
         };
+
         let to_error = |error| map_slot_error(error, &self.names.slot);
         let mut query = if let Some(query) = running.take() {
             query
@@ -361,11 +372,13 @@ impl SlotReader {
             let sql = slot::peek_query(&self.names, None, Some(self.max_query_messages));
             Query { rows: Box::pin(connection.stream_and_commit(&sql)?.map_err(to_error)?), message_count: 0 }
         };
+
         if let Some(row) = connection.wait(query.rows.next())? {
             query.message_count = query.message_count.saturating_add(1);
             *running = Some(query);
             return Ok(Event::Message(Bytes::copy_from_slice(row.map_err(to_error)?.get(0))));
         }
+
         connection.await_commit()?;
         if query.message_count < self.max_query_messages {
             self.lsn = self.lsn.max(end_lsn);
@@ -378,6 +391,7 @@ impl SlotReader {
         if lsn <= self.durable_lsn {
             return Ok(());
         }
+
         self.durable_lsn = lsn;
 
         if matches!(self.transport, Transport::Stream(_)) && replication::would_be_synchronous(&self.catalog)?
@@ -391,6 +405,7 @@ impl SlotReader {
             _ if self.is_in_query() => {}
             _ => self.advance_slot()?,
         }
+
         Ok(())
     }
 
@@ -413,6 +428,7 @@ impl SlotReader {
             std::thread::sleep(CONFIRMATION_PAUSE);
             slot = self.usable_slot()?;
         }
+
         Ok(slot.retained_bytes)
     }
 }

@@ -16,6 +16,7 @@ pub(super) fn query(
 ) -> Result<Option<PublicationVersion>> {
     let sql = "SELECT to_regclass('pg_catalog.pg_publication_namespace') IS NOT NULL";
     let has_schemas = connection.query_rows(sql, &[])?.iter().any(|row| row.get(0));
+
     // A table's dependency on its schema is rewritten when it moves.
     let schema_entries = "UNION SELECT format('schema %s/%s/%s', s.oid, d.objid, d.xmin)
         FROM pg_catalog.pg_publication_namespace s JOIN pg_catalog.pg_depend d ON d.refobjid = s.pnnspid
@@ -30,6 +31,7 @@ pub(super) fn query(
         FROM pg_catalog.pg_publication p WHERE p.pubname = $1",
         if has_schemas { schema_entries } else { "" }
     );
+
     let system = connection.system_identifier()?;
     let rows = connection.query_rows(&sql, &[&publication, &table])?;
     Ok(rows.first().map(|row| PublicationVersion {

@@ -145,6 +145,7 @@ impl<'a> Decoder<'a> {
             let modifier = decoder.read_u32()?.cast_signed();
             Some(RelationColumn { is_key, name, oid, modifier })
         };
+
         let column_count = self.read_u16()?;
         let columns = (0..column_count).map(|_| read_column(self)).collect::<Option<_>>()?;
         Some(Relation { oid, schema, name, has_full_identity, columns })
@@ -250,6 +251,7 @@ mod tests {
         let visible_xids: Vec<_> = (728..740).filter(|xid| snapshot.is_visible(*xid)).collect();
         assert_eq!(visible_xids, [728, 729, 730, 732, 734, 735]);
         assert!(Snapshot::parse("10:10:").unwrap().in_progress.is_empty());
+
         // Transaction IDs wrap around at 2^32.
         let snapshot = Snapshot::parse("4294967290:4294967298:4294967295").unwrap();
         assert!(

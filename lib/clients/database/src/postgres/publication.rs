@@ -30,6 +30,7 @@ pub(crate) fn partition_tree(connection: &Connection, table: u32) -> Result<Vec<
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         LEFT JOIN pg_partition_tree($1::oid::regclass) t ON t.relid = c.oid
         WHERE c.oid = $1 OR t.relid IS NOT NULL ORDER BY c.oid";
+
     let from_row = |row: &tokio_postgres::Row| Partition {
         oid: row.get(0),
         name: row.get(1),
@@ -86,6 +87,7 @@ pub(crate) fn check_coverage(
         return Err(publication_error(identity.explain(format!("no publication `{publication}`")))
             .with_hint(identity.hint(&format!("CREATE PUBLICATION {quoted_name} FOR TABLE {table_name}"))));
     };
+
     let settings: String = row.get(0);
     let version: i32 = row.get(1);
     let has_schemas: bool = row.get(2);
@@ -94,6 +96,7 @@ pub(crate) fn check_coverage(
     let is_listed = |partition: &Partition| listed_tables.iter().any(|entry| entry.name() == partition.name);
     let add_table_hint = identity.hint(&format!("ALTER PUBLICATION {quoted_name} ADD TABLE {table_name}"));
     let mut gaps = Vec::new();
+
     let ancestors = query_ancestors(connection, publication, table.oid, has_schemas)?;
     if listed_tables.is_empty() {
         if let Some(root) = ancestors.iter().find(|root| root.oid != table.oid && root.is_member) {
@@ -107,11 +110,13 @@ pub(crate) fn check_coverage(
             );
             return Err(publication_error(message).with_hint(hint));
         }
+
         return Err(publication_error(
             identity.explain(format!("the publication {publication} does not include {table_name}")),
         )
         .with_hint(add_table_hint));
     }
+
     let is_root_listed =
         partitions.iter().any(|partition| partition.oid == table.oid && is_listed(partition));
     let missing_partitions: Vec<_> = partitions
@@ -126,12 +131,14 @@ pub(crate) fn check_coverage(
         );
         return Err(publication_error(message).with_hint(add_table_hint));
     }
+
     if settings["puballtables"] != true && !ancestors.iter().any(|root| root.is_member) {
         let message = format!(
             "the publication {publication} includes the current partitions of {table_name}, but not future ones"
         );
         gaps.push(Gap::partial(message, &*add_table_hint));
     }
+
     gaps.extend(filter_gaps(publication, table_name, &settings, &listed_tables, &identity));
     let unlogged_partitions: Vec<_> = partitions
         .iter()
@@ -145,6 +152,7 @@ pub(crate) fn check_coverage(
         );
         gaps.push(Gap::partial(message, "ALTER TABLE … SET LOGGED; a foreign table is read where it is"));
     }
+
     let child_tables = inheriting_tables(connection, table.oid)?;
     if !child_tables.is_empty() {
         let message = format!(
@@ -152,6 +160,7 @@ pub(crate) fn check_coverage(
         );
         gaps.push(Gap::fatal(message, "read each of them separately, or make them partitions"));
     }
+
     let is_unpublished = |column: &&Column| {
         column.is_generated && version < MIN_VERSION_FOR_GENERATED_COLUMNS
             || listed_tables.iter().any(|entry| !entry.has_column(&column.name))
@@ -192,6 +201,7 @@ pub(super) fn check_not_restricted(
         );
         return Err(Error::invalid(message).with_hint(hint));
     }
+
     Ok(())
 }
 
@@ -215,10 +225,12 @@ fn filter_gaps(
         let gap = if omitted_operations == ["truncate"] { Gap::partial } else { Gap::fatal };
         gaps.push(gap(message, &hint));
     }
+
     if let Some(filter) = listed_tables.iter().find_map(|entry| entry.0["rowfilter"].as_str()) {
         let message = format!("the publication {publication} excludes rows of {table} that are not {filter}");
         gaps.push(Gap::fatal(message, hint));
     }
+
     let publishes_old_rows = settings["pubupdate"] == true || settings["pubdelete"] == true;
     if let Some(remedy) = identity.remedy()
         && publishes_old_rows
@@ -230,6 +242,7 @@ fn filter_gaps(
         );
         gaps.push(Gap::minor(message, remedy));
     }
+
     gaps
 }
 

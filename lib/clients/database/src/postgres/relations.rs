@@ -62,6 +62,7 @@ impl Relations {
         if self.writers.get(&relation.oid).is_some_and(|writer| writer.relation == relation) {
             return Ok(false);
         }
+
         let selected: Vec<_> =
             relation.columns.iter().filter(|column| self.is_selected(&column.name)).collect();
         let signatures = self.signatures(&selected, connection)?;
@@ -79,6 +80,7 @@ impl Relations {
                 None
             }
         });
+
         let columns: Vec<_> = columns.collect();
         let json_columns =
             (0..columns.len()).filter(|index| matches!(columns[*index], Some((_, JsonType::Json)))).collect();
@@ -125,6 +127,7 @@ impl Relations {
             };
             signatures.push(format!("{} {sql_type}", logged.name));
         }
+
         Ok(signatures)
     }
 }
@@ -160,6 +163,7 @@ impl CatalogKey {
         writer.has_other_identity = !identity.is_empty()
             && !self.primary_columns.is_empty()
             && !is_same_key(&identity, &self.primary_columns);
+
         // The catalog's key may have a column that was added or renamed later.
         let existed =
             |key: &&Vec<String>| key.iter().all(|name| columns.iter().any(|column| column.name == *name));
@@ -173,6 +177,7 @@ impl CatalogKey {
                 }
             }
         };
+
         writer.has_known_key = key.is_some();
         let is_selected = |name: &String| writer.source_columns.type_of(name).is_some();
         writer.source_columns.key = key.filter(|key| key.iter().all(is_selected)).unwrap_or_default();

@@ -33,6 +33,7 @@ impl ReplicaIdentity {
             LATERAL (SELECT array_agg(attnum) FROM pg_catalog.pg_attribute WHERE attrelid = c.oid AND attgenerated <> ''
                 AND NOT attisdropped AND current_setting('server_version_num')::int4 >= 180000) g(numbers)
             ORDER BY 1";
+
         let rows = connection.query_rows(sql, &[&table])?;
         Ok(Self {
             missing: rows.iter().filter(|row| row.get(1)).map(|row| row.get(0)).collect(),

@@ -84,16 +84,19 @@ fn take_message(buffer: &mut BytesMut) -> Result<Option<(u8, Bytes)>> {
     } else if buffer.len() < size {
         return Ok(None);
     }
+
     let body = buffer.split_to(size).split_off(HEADER_BYTES).freeze();
     if tag != b'E' {
         return Ok(Some((tag, body)));
     }
+
     let field = |code: u8| {
         String::from_utf8_lossy(
             body.split(|byte| *byte == 0).find_map(|field| field.strip_prefix(&[code])).unwrap_or_default(),
         )
     };
     let message = field(b'M').into_owned();
+
     Err(match &*field(b'C') {
         "28000" | "42501" => Error::invalid(message).with_code("auth"),
         "28P01" => Error { is_wrong_password: true, ..Error::invalid(message).with_code("auth") },
@@ -150,6 +153,7 @@ impl Session {
             socket.set_nodelay(true).map_err(network_error)?;
             Box::new(socket)
         };
+
         let mut session = Self { socket, buffer: BytesMut::new(), end_point: None };
         let Some(files) = files else { return Ok(session) };
         if !server.tls.is_direct {
@@ -160,6 +164,7 @@ impl Session {
                 return Err(super::tls::PARAMETER_NAMES.unsupported_error());
             }
         }
+
         let connector = ConnectorFactory::new(&server.tls, files)?;
         let stream = connector
             .handshake(&host.name, session.socket)
@@ -215,6 +220,7 @@ impl Session {
                 Error::invalid("the server does not offer channel binding for this login").with_code("auth")
             );
         }
+
         match (kind, data.first_chunk()) {
             (0, _) => {}
             (3, _) => self.send(|out| frontend::password_message(password, out)).await?,
@@ -242,6 +248,7 @@ impl Session {
                 );
             }
         }
+
         self.receive(b'Z').await.map(drop)
     }
 
@@ -270,6 +277,7 @@ impl Session {
                 }
             }
         };
+
         let report = async {
             loop {
                 let wants_reply = timeout(STATUS_INTERVAL, feedback.is_due.notified()).await.is_ok();
@@ -277,6 +285,7 @@ impl Session {
                 output.flush().await?;
             }
         };
+
         let closed = chunks.closed().map(Ok);
         let shutdown = shutdown.map(|()| Err(io::Error::other("the server is shutting down")));
         let tasks =
@@ -380,6 +389,7 @@ impl Replication {
             format_lsn(lsn),
             quote_identifier(&names.publication).replace('\'', "''")
         );
+
         let runtime = Builder::new_current_thread().enable_all().build().map_err(network_error)?;
         let mut tls_files = None;
         let mut session = hosts::negotiate_tls(&server, &server.hosts[0], |files| {

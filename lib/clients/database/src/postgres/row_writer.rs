@@ -32,6 +32,7 @@ impl RowWriter {
         let mut key = Vec::new();
         let mut json = Vec::new();
         self.write(tuple, false, before, &mut json);
+
         let mut json_nulls = Vec::new();
         self.write_json_nulls(tuple, before, &mut json_nulls);
         for (index, (value, column)) in tuple.iter().zip(&self.relation.columns).enumerate() {
@@ -43,6 +44,7 @@ impl RowWriter {
                 key.extend(text.iter().chain(&[0]));
             }
         }
+
         Row { key, json, json_nulls }
     }
 
@@ -58,6 +60,7 @@ impl RowWriter {
         out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
         out.push(op);
         out.extend_from_slice(b"\",\"before\":");
+
         match (old, new) {
             (Some(OldTuple::Key(tuple)), _) => self.write(tuple, true, None, out),
             (Some(OldTuple::Full(tuple)), _) => self.write(tuple, false, None, out),
@@ -67,6 +70,7 @@ impl RowWriter {
             }
             (None, _) => out.extend_from_slice(b"null"),
         }
+
         out.extend_from_slice(b",\"after\":");
         match new {
             None => out.extend_from_slice(b"null"),
@@ -98,6 +102,7 @@ impl RowWriter {
             if key_only && !self.relation.columns[index].is_key {
                 continue;
             }
+
             let value = match (value, before.and_then(|before| before.get(index))) {
                 (Value::Unchanged, Some(before)) => before,
                 _ => value,
@@ -108,6 +113,7 @@ impl RowWriter {
             if !is_first {
                 out.push(b',');
             }
+
             is_first = false;
             out.extend_from_slice(prefix);
             match value {
@@ -115,6 +121,7 @@ impl RowWriter {
                 _ => out.extend_from_slice(b"null"),
             }
         }
+
         out.push(b'}');
     }
 
@@ -143,6 +150,7 @@ impl RowWriter {
                 }
             }
         }
+
         if !is_first {
             out.push(b']');
         }

@@ -37,6 +37,7 @@ impl Slot {
             coalesce(database <> current_database(), false)
             FROM pg_catalog.pg_replication_slots WHERE slot_name = $1";
         let rows = connection.query_rows(sql, &[&name])?;
+
         Ok(rows.first().map(|row| Self {
             plugin: row.get(0),
             is_active: row.get(1),
@@ -113,6 +114,7 @@ impl Slot {
             return Err(Error::invalid(format!("the slot {name} uses `{}`, not pgoutput", self.plugin))
                 .with_hint("use another slot"));
         }
+
         if self.is_active {
             return Err(
                 Error::unavailable(format!("another client is reading the slot {name}")).with_code("locked")

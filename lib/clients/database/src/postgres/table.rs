@@ -95,6 +95,7 @@ pub(super) fn list_relations(connection: &Connection) -> Result<Vec<Relation>> {
         SELECT name, nspname, relname, is_table, coalesce(parents, '{}'), oid::text FROM r LEFT JOIN (
             SELECT inhrelid, array_agg(name) AS parents FROM pg_catalog.pg_inherits JOIN r ON r.oid = inhparent GROUP BY 1
         ) i ON inhrelid = r.oid ORDER BY 1";
+
     let parse = |row: &tokio_postgres::Row| Relation {
         has_oid: true,
         name: row.get(0),
@@ -119,12 +120,14 @@ impl Reader {
         transactions::mark_as_reader(&connection)?;
         let table = find_table(&connection, &options.table)?;
         lock_unchanged(&connection, &table)?;
+
         let warnings = row_security_warnings(&connection, &table)?;
         if options.needs_all_rows
             && let Some(Warning { message, hint }) = warnings.first()
         {
             return Err(Error::invalid(message).with_hint(hint));
         }
+
         let backend_pid =
             connection.query_rows("SELECT pg_backend_pid()", &[])?.first().map_or(0, |row| row.get(0));
         let table_columns = query_columns(&connection, table.oid)?;
@@ -133,11 +136,13 @@ impl Reader {
                 Error::no_such_column(&options.table, name, table_columns.iter().map(|c| c.name.as_str()))
             })
         };
+
         let output_columns: Vec<&Column> = if options.columns.is_empty() {
             table_columns.iter().collect()
         } else {
             options.columns.iter().map(find_column).collect::<Result<_>>()?
         };
+
         let types = connection.load_types()?;
         let prefixes = json::field_prefixes(output_columns.iter().map(|column| column.name.as_str()));
         let json_types = output_columns.iter().map(|column| types.json_type(column.oid));
@@ -150,6 +155,7 @@ impl Reader {
             output_columns.iter().map(|column| (&column.name, sink_column(column))),
             &key_columns,
         );
+
         let first_cursor_column = options.cursor.first().map(find_column).transpose()?;
         let starts_with_time = first_cursor_column.is_some_and(|column| types.is_time(column.oid));
         let cursor_group = overlap::cursor_group(&sort_column_names, &key_columns, starts_with_time);
@@ -158,6 +164,7 @@ impl Reader {
                 sort_column_names.push(name);
             }
         }
+
         let mut order = Vec::new();
         for name in &sort_column_names {
             let column = find_column(name)?.clone();
@@ -168,6 +175,7 @@ impl Reader {
                 });
             order.push(SortColumn { column, field_index: field });
         }
+
         let columns =
             output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
         let start_bound = options.start_bound(order.len(), cursor_group)?;
@@ -178,6 +186,7 @@ impl Reader {
             &selected_columns,
             &order,
         )?;
+
         Ok(Self {
             connection,
             backend_pid,
@@ -208,6 +217,7 @@ impl Reader {
                 field_start = index + 1;
             }
         }
+
         self.field_ranges.push(field_start..row.len());
         let line_start = batch.lines.len();
         let mut json_nulls = Vec::new();
@@ -226,6 +236,7 @@ impl Reader {
                 json_nulls.push(self.selected_columns[index].clone());
             }
         }
+
         batch.lines.extend_from_slice(b"}\n");
 
         if let Some(mut overlap) = self.options.overlap.take() {
@@ -236,6 +247,7 @@ impl Reader {
                 return Ok(());
             }
         }
+
         batch.add_row(json_nulls);
         Ok(())
     }
@@ -261,6 +273,7 @@ impl Reader {
         if let Some(overlap) = &mut self.options.overlap {
             overlap.commit_batch(&batch.lines, &position)?;
         }
+
         let is_late = self.options.overlap.as_ref().is_some_and(|overlap| overlap.is_late(&position[0]));
         if !is_late && !position.is_empty() {
             batch.position = Some(position);
@@ -295,6 +308,7 @@ impl RowSource for Reader {
             &self.selected_columns,
             &self.sort_columns,
         )?;
+
         let mut lines = Vec::new();
         for message in self.connection.query_text(&sql)? {
             let SimpleQueryMessage::Row(row) = message else { continue };
@@ -307,6 +321,7 @@ impl RowSource for Reader {
             }
             lines.extend_from_slice(b"}\n");
         }
+
         Ok(lines)
     }
 
@@ -348,6 +363,7 @@ impl RowSource for Reader {
             let statement = self.connection.prepare_copy(&self.sql)?;
             Box::pin(self.connection.wait(self.connection.client.copy_out(&statement))??)
         };
+
         let mut last_row = Vec::new();
         let mut row_count = 0;
         while row_count < self.options.batch_rows {
@@ -359,11 +375,13 @@ impl RowSource for Reader {
                 }
                 return Ok(false);
             };
+
             let copy_data = copy_data?;
             let Some(row) = copy_data.strip_suffix(b"\n") else {
                 self.partial_row.extend_from_slice(&copy_data);
                 continue;
             };
+
             row_count += 1;
             if self.partial_row.is_empty() {
                 self.write_row(row, batch)?;
@@ -375,6 +393,7 @@ impl RowSource for Reader {
                 self.write_row(&last_row, batch)?;
             }
         }
+
         self.finish_batch(&last_row, batch)?;
         self.rows = Some(rows);
         Ok(true)
@@ -396,6 +415,7 @@ fn build_query(
     let mut conditions: Vec<_> = nullable_columns
         .map(|sort_column| format!("{} IS NOT NULL", quote_identifier(&sort_column.column.name)))
         .collect();
+
     let to_sql = |sort_column: &SortColumn, scalar: &Scalar| {
         let value_text = match scalar {
             Scalar::Int(number) => number.to_string(),
@@ -406,6 +426,7 @@ fn build_query(
         };
         Ok(format!("{}::{}", quote_literal(&value_text), sort_column.column.sql_type))
     };
+
     for (operator, position) in options.bounds(selection) {
         let column_list =
             quote_list(&mut order.iter().take(position.len()).map(|sort_column| &sort_column.column.name));
@@ -414,6 +435,7 @@ fn build_query(
         let position_literals = position_literals.collect::<Result<Vec<_>>>()?.join(",");
         conditions.push(format!("({column_list}) {operator} ({position_literals})"));
     }
+
     let mut sql = format!("SELECT {} FROM {table}", quote_list(&mut selected.iter()));
     conditions.extend(options.range_conditions(quote_identifier, quote_literal));
     if !conditions.is_empty() {
@@ -450,6 +472,7 @@ pub(crate) fn find_table(connection: &Connection, name: &str) -> Result<Table> {
     if let Some(row) = connection.query_rows(sql, &[&name])?.first() {
         return Ok(Table { oid: row.get(0), name: row.get(1) });
     }
+
     let sql = "SELECT CASE WHEN pg_catalog.pg_table_is_visible(c.oid) THEN c.relname ELSE n.nspname || '.' || c.relname END
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         WHERE c.relkind IN ('r','p','v','m','f') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
@@ -477,6 +500,7 @@ fn lock_unchanged(connection: &Connection, table: &Table) -> Result<()> {
     if connection.query_rows(sql, &[&table.oid, &table.name.as_str()])?.iter().any(|row| row.get(0)) {
         return Err(Error::altered_during_start(&table.name));
     }
+
     Ok(())
 }
 

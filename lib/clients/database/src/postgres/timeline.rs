@@ -46,6 +46,7 @@ pub(super) fn resume_lsn(
 ) -> Result<u64> {
     let last = position.transactions.as_deref();
     let last_lsn = last.and_then(|id| pgoutput::parse_lsn(id.split_once('@')?.0));
+
     // A copy of a slot never passes the WAL that its standby has received.
     let Some(last_lsn) = last_lsn.filter(|lsn| *lsn >= confirmed_lsn) else { return Ok(confirmed_lsn) };
     slot::begin_peek(connection)?;
@@ -62,6 +63,7 @@ pub(super) fn resume_lsn(
             _ => {}
         }
     }
+
     connection.await_commit()?;
     end.ok_or_else(|| {
         super::log::lost(

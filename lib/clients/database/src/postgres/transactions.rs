@@ -96,6 +96,7 @@ impl Watch {
                     UNION ALL SELECT pid FROM locks WHERE locktype = 'advisory' AND pid IS NOT NULL
                         AND classid = $1 AND objid = $2 AND objsubid = 2)
             ORDER BY xact_start, pid";
+
         let [class, object] = READER_LOCK;
         let describe = |row: &tokio_postgres::Row| {
             let pid: i32 = row.get(0);

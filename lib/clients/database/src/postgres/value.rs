@@ -63,6 +63,7 @@ impl TypeCatalog {
         if let Some((base, modifier)) = self.base_types.get(&oid).filter(|(base, _)| *base != oid) {
             return self.sink_type(*base, *modifier);
         }
+
         let sink_type = match (oid, self.json_type(oid)) {
             // After an offset of 4, the modifier has the precision in its upper half, and a signed scale of 11 bits.
             (1700, _) if modifier >= 4 => {
@@ -161,11 +162,13 @@ fn write_timestamp(text: &[u8], out: &mut Vec<u8>) {
         Some(time) => (time, &b"Z"[..]),
         None => (time, &b""[..]),
     };
+
     let start = out.len();
     json::write_escaped(time, out);
     if let Some(space) = out[start..].iter().position(|byte| *byte == b' ') {
         out[start + space] = b'T';
     }
+
     out.extend_from_slice(zone);
     out.extend_from_slice(era);
     out.push(b'"');
@@ -216,6 +219,7 @@ fn write_array(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) -> Option<(
                         byte => scratch.push(*byte),
                     }
                 }
+
                 write(json_type, &scratch, out);
             }
             _ => {
@@ -228,6 +232,7 @@ fn write_array(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) -> Option<(
             }
         }
     }
+
     if unparsed_text.is_empty() { Some(()) } else { None }
 }
 

@@ -30,11 +30,13 @@ fn parse(
     if !["user", "host", "dbname"].into_iter().all(has) {
         return Err("the URL needs USER@HOST/DATABASE".into());
     }
+
     let parsed = postgres::parse(parameters, is_jdbc, &Environment::default())?;
     let mut server = parsed.url.server().cloned().ok_or("the URL has no server")?;
     if server.hosts.iter().any(Host::is_socket) {
         return Err("this database has no socket: give host and port".into());
     }
+
     let port = default_port(&server);
     if !has_port {
         for host in &mut server.hosts {
@@ -78,6 +80,7 @@ mod tests {
         ] {
             assert_eq!(text.parse::<Url>().unwrap().to_string(), expected);
         }
+
         assert!(
             "clickhouse://a/d".parse::<Url>().is_err()
                 && "clickhouse://u@a/d?options=x".parse::<Url>().is_err()

@@ -32,6 +32,7 @@ pub(super) fn apply_password_file(path: &Path, server: &mut Server) -> Result<()
         host.password =
             text.lines().filter(|line| !line.starts_with('#')).find_map(|line| match_line(line, login));
     }
+
     Ok(())
 }
 
@@ -65,5 +66,6 @@ pub(super) fn read_service(name: &str, environment: &Environment) -> Result<Para
             return lines.take_while(|line| !line.starts_with('[')).map(parse).collect();
         }
     }
+
     Err(format!("no service {header} in ~/.pg_service.conf, PGSERVICEFILE or PGSYSCONFDIR"))
 }

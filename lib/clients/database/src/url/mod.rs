@@ -67,6 +67,7 @@ impl Url {
     pub fn parse(text: &str, environment: &Environment) -> Result<ParsedUrl, String> {
         let (is_jdbc, text) = text.strip_prefix("jdbc:").map_or((false, text), |text| (true, text));
         let (scheme, rest) = text.split_once(':').unwrap_or_default();
+
         // SQLAlchemy appends its driver: `postgresql+psycopg2`. With `+srv`, the host is a DNS SRV name.
         let system =
             scheme.split_once('+').filter(|(_, driver)| *driver != "srv").map_or(scheme, |pair| pair.0);
@@ -163,6 +164,7 @@ impl fmt::Display for Url {
         if let Some(schemas) = server.schemas() {
             write!(f, "{separator}search_path={schemas}")?;
         }
+
         Ok(())
     }
 }

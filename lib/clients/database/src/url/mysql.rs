@@ -91,6 +91,7 @@ pub(super) fn parse(text: &str, is_jdbc: bool, is_mariadb: bool) -> Result<Parse
         [("sequential", false), ("failover", false), ("replication", false), ("loadbalance", true)];
     let mut server = Server::new(String::new(), Vec::new(), String::new());
     server.is_load_balanced = choose("the word after the scheme", policy, &policies)?;
+
     let mut hosts = String::new();
     let mut ports = String::new();
     let mut socket = None;
@@ -126,18 +127,21 @@ pub(super) fn parse(text: &str, is_jdbc: bool, is_mariadb: bool) -> Result<Parse
             key => tls.set(key, &name, &value, is_jdbc && is_mariadb)?,
         }
     }
+
     // MySQL Shell puts paths in parentheses.
     let hosts = socket.map_or(hosts, |path| path.trim_matches(['(', ')']).to_owned());
     let names: Vec<_> = hosts.split(',').collect();
     if server.user.is_empty() || names.contains(&"") {
         return Err(syntax::URL_SYNTAX.into());
     }
+
     let ports = syntax::parse_ports(&ports, names.len(), 3306)?;
     let hosts = names.into_iter().zip(ports).map(|(name, port)| Host::new(name.to_owned(), port)).collect();
     let defaults = Server::new(String::new(), hosts, String::new());
     server.hosts = defaults.hosts;
     server.tls = defaults.tls;
     tls.apply(&mut server, &mut ignored)?;
+
     let unverified =
         super::unverified_warning(&server, "ssl-mode=VERIFY_IDENTITY, with ssl-ca=FILE for a private CA");
     let warnings = super::ignored_warning(&ignored).into_iter().chain(unverified).collect();
@@ -185,6 +189,7 @@ impl TlsParameters {
             }
             _ => return Err(syntax::unknown_parameter(name, "ssl-mode, ssl-ca, ssl-cert, ssl-key, socket")),
         }
+
         Ok(())
     }
 
@@ -192,6 +197,7 @@ impl TlsParameters {
         if self.is_prisma && self.key.is_none() {
             self.ca_file = self.ca_file.or(self.certificate.take());
         }
+
         let has_ca = self.ca_file.is_some();
         // Without a CA file, drivers verify against public CAs, which is only safe with the host name.
         let verified_mode = self.verified_mode.map(|mode| if has_ca { mode } else { TlsMode::VerifyFull });
@@ -205,6 +211,7 @@ impl TlsParameters {
             }
             None => {}
         }
+
         match tls.mode {
             TlsMode::VerifyCa if !has_ca => {
                 return Err(
@@ -218,9 +225,11 @@ impl TlsParameters {
             }
             _ => {}
         }
+
         if self.key.is_some() && self.certificate.is_none() {
             return Err("ssl-key needs ssl-cert".into());
         }
+
         let identity = self.certificate.map(|path| (path.clone(), self.key.unwrap_or(path)));
         tls.files = TlsFiles { ca_file: self.ca_file, identity };
         Ok(())

@@ -161,6 +161,7 @@ pub(super) fn parse(
         merged.0.append(&mut explicit.0);
         explicit = merged;
     }
+
     let mut settings = explicit.clone();
     let mut unused_variables = Vec::new();
     for (keyword, name) in all_keywords().filter(|(keyword, _)| !explicit.0.contains_key(keyword)) {
@@ -171,6 +172,7 @@ pub(super) fn parse(
             settings.0.insert(keyword, value.clone());
         }
     }
+
     let build = |settings: &Settings| settings.to_server(is_complete.then_some(&explicit), environment);
     let mut server = build(&settings)?;
     let mut warnings: Vec<_> = super::ignored_warning(&ignored).into_iter().collect();
@@ -182,6 +184,7 @@ pub(super) fn parse(
             warnings.push(Warning::new(message, format!("put {keyword}=… into the URL, or unset {name}")));
         }
     }
+
     for (name, _) in VALUE_FORMATS.iter().filter(|(name, _)| server.option(name).is_some()) {
         let message = format!("{name} in options has no effect: values have one format on every server");
         warnings.push(Warning::new(message, "remove it from the URL"));
@@ -192,6 +195,7 @@ pub(super) fn parse(
             "sslmode=verify-full, with sslrootcert=FILE for a private CA",
         ));
     }
+
     let password_file = settings.path("passfile").or_else(|| existing_home_file(environment, ".pgpass"));
     if server.password.is_none()
         && let Some(path) = password_file
@@ -273,6 +277,7 @@ impl Settings {
             };
             settings.0.insert(keyword, value.to_owned());
         }
+
         if let Some(mode) = factory_mode.or(implied_mode) {
             settings.0.entry("sslmode").or_insert(mode.to_owned());
         }
@@ -315,12 +320,14 @@ impl Settings {
         server.search_path = self.text("search_path");
         server.application_name =
             self.text("application_name").or_else(|| self.text("fallback_application_name"));
+
         server.target_session = self.choice("target_session_attrs", &TARGET_SESSIONS)?;
         server.is_load_balanced =
             self.choice("load_balance_hosts", &[("disable", false), ("random", true)])?.unwrap_or_default();
         if self.get("connect_timeout").is_some() {
             server.connect_timeout = self.seconds("connect_timeout")?;
         }
+
         server.tcp_user_timeout =
             self.positive("tcp_user_timeout")?.map(|ms| Duration::from_millis(ms.into()));
         let default = Keepalive::default();
@@ -329,6 +336,7 @@ impl Settings {
             interval: self.seconds("keepalives_interval")?.unwrap_or(default.interval),
             count: self.positive("keepalives_count")?.unwrap_or(default.count),
         };
+
         server.keepalive = if self.get("keepalives").is_none() || self.positive("keepalives")?.is_some() {
             Some(keepalive)
         } else {
@@ -347,6 +355,7 @@ impl Settings {
         if self.get("replication").is_some_and(|value| !["0", "false", "off", "no"].contains(&value)) {
             return Err("remove `replication` from the URL: pools do not pass replication connections on, so changes are read over an ordinary one".into());
         }
+
         self.choice("gssencmode", &[("disable", ()), ("allow", ()), ("prefer", ())])?;
         self.choice("ssl_max_protocol_version", &[("TLSv1.3", ())])?;
         Ok(())
@@ -361,6 +370,7 @@ impl Settings {
         if !names.is_empty() && !addresses.is_empty() && names.len() != addresses.len() {
             return Err(format!("{} values of hostaddr do not match {} hosts", addresses.len(), names.len()));
         }
+
         let count = names.len().max(addresses.len()).max(1);
         let ports = syntax::parse_ports(self.get("port").unwrap_or_default(), count, 5432)?;
         let to_host = |(index, port): (usize, u16)| {
@@ -390,6 +400,7 @@ impl Settings {
         let binding = self.choice("channel_binding", &bindings)?;
         let own = complete_url.unwrap_or(self);
         let tls = &mut server.tls;
+
         let needs_tls = binding == Some(ChannelBinding::Require) || own.get("sslcert").is_some();
         match self.choice("sslmode", &TLS_MODES)? {
             Some(mode) => tls.set_mode(mode),
@@ -397,10 +408,12 @@ impl Settings {
             None if needs_tls && tls.mode == TlsMode::Allow => tls.set_mode(TlsMode::Require),
             None => {}
         }
+
         let is_weak = !tls.is_default && !matches!(tls.mode, TlsMode::Disable | TlsMode::VerifyFull);
         if is_weak && self.get("sslrootcert") == Some("system") {
             return Err("sslrootcert=system needs sslmode=verify-full: public CAs sign for any host".into());
         }
+
         tls.files = self.tls_files(environment)?;
         if tls.mode == TlsMode::VerifyCa && tls.files.ca_file.is_none() {
             return Err(
@@ -411,14 +424,17 @@ impl Settings {
             let own_files = complete_url.and_then(|own| own.tls_files(&Environment::default()).ok());
             tls.fallback_files = own_files.filter(|files| *files != tls.files);
         }
+
         tls.is_direct =
             self.choice("sslnegotiation", &[("postgres", false), ("direct", true)])?.unwrap_or_default();
         if tls.is_direct && matches!(tls.mode, TlsMode::Disable | TlsMode::Allow | TlsMode::Prefer) {
             return Err("sslnegotiation=direct needs sslmode require, verify-ca or verify-full".into());
         }
+
         tls.sends_sni = self.choice("sslsni", &[("1", true), ("0", false)])?.unwrap_or(true);
         let versions = [("TLSv1", false), ("TLSv1.1", false), ("TLSv1.2", false), ("TLSv1.3", true)];
         tls.requires_tls13 = self.choice("ssl_min_protocol_version", &versions)?.unwrap_or_default();
+
         // Binding adds nothing to a verified certificate, and fails behind a proxy that ends TLS.
         let is_verified = tls.mode == TlsMode::VerifyFull;
         server.channel_binding =
@@ -435,6 +451,7 @@ impl Settings {
         let sends_certificate =
             self.choice("sslcertmode", &[("allow", true), ("disable", false)])?.unwrap_or(true);
         let certificate = if sends_certificate { file("sslcert", "postgresql.crt") } else { None };
+
         // Without a key file, the key must be in the certificate's file.
         let identity =
             certificate.map(|path| (path.clone(), file("sslkey", "postgresql.key").unwrap_or(path)));

@@ -164,6 +164,7 @@ impl Server {
             sends_sni: true,
             requires_tls13: false,
         };
+
         Self {
             user,
             password: None,

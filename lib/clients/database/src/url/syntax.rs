@@ -19,6 +19,7 @@ pub(super) fn split_url(text: &str, is_plus_a_space: bool) -> Result<Parameters,
     if user_info.is_empty() && database.contains('@') {
         return Err("in a URL, write a `/` of the password as %2F, and an `@` of the database as %40".into());
     }
+
     let (user, password) = user_info.split_once(':').unwrap_or((user_info, ""));
     let (hosts, ports): (Vec<_>, Vec<_>) = authority.split(',').map(split_host).collect::<Result<_, _>>()?;
     let parts = [
@@ -28,6 +29,7 @@ pub(super) fn split_url(text: &str, is_plus_a_space: bool) -> Result<Parameters,
         ("port", ports.join(",")),
         ("dbname", decode(database)?),
     ];
+
     let parts = parts.into_iter().filter(|(_, value)| !value.is_empty());
     let mut parameters: Parameters = parts.map(|(name, value)| (name.to_owned(), value)).collect();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
@@ -58,6 +60,7 @@ fn split_host(text: &str) -> Result<(String, String), String> {
     if let Some(port) = text.strip_prefix(':') {
         return Ok((String::new(), port.to_owned()));
     }
+
     let (host, port) = Address::split(text).map_err(|_| URL_SYNTAX)?;
     // An IPv6 address may have a zone, whose `%` is often not encoded.
     let host = if host.contains(':') { decode(host) } else { decode_strictly(host) }?;
@@ -93,6 +96,7 @@ pub(super) fn split_keywords(text: &str) -> Result<Parameters, String> {
         if name.contains(char::is_whitespace) {
             return Err(syntax_error.into());
         }
+
         let (value, after) = if let Some(quoted) = after.strip_prefix('\'') {
             let (value, after) = read_until(quoted, |c| c == '\'');
             (value, after.ok_or(syntax_error)?)
@@ -103,6 +107,7 @@ pub(super) fn split_keywords(text: &str) -> Result<Parameters, String> {
         parameters.push((name.to_owned(), value));
         rest = after.trim_start();
     }
+
     Ok(parameters)
 }
 

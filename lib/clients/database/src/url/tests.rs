@@ -34,6 +34,7 @@ fn every_spelling_finds_the_same_database() {
     ] {
         assert_eq!(text.parse::<Url>().unwrap().to_string(), "postgres://app@db.lan:5432/shop", "{text}");
     }
+
     for text in [
         "mariadb://app@db/shop",
         "mysql2://app@db/shop",
@@ -64,6 +65,7 @@ fn a_state_follows_its_database_when_hosts_join() {
     };
     assert!(is_same("postgres://app@a/shop", "postgres://app@b,a/shop?target_session_attrs=primary"));
     assert!(is_same("postgres://app@a,b/shop?schema=s", "postgres://app@b/shop?options=-csearch_path%3Ds"));
+
     for other in [
         "postgres://app@b/shop",
         "postgres://app@a:1/shop",
@@ -88,6 +90,7 @@ fn hosts_pair_with_ports_and_addresses() {
 #[test]
 fn tls_is_verified_unless_the_host_is_local_or_the_url_says_otherwise() {
     use TlsMode::{Allow, Disable, Prefer, Require, VerifyCa, VerifyFull};
+
     for (text, mode) in [
         ("postgres://a@db.lan/c", VerifyFull),
         ("postgres://a@localhost,db.lan/c", VerifyFull),
@@ -167,6 +170,7 @@ fn what_cannot_be_honoured_is_refused_without_showing_the_password() {
         let error = format!("postgres://u:hunter2@{rest}").parse::<Url>().unwrap_err();
         assert!(!error.contains("hunter2"), "{error}");
     }
+
     for text in [
         "",
         "oracle://u:hunter2@h/d",
@@ -195,6 +199,7 @@ fn a_password_is_found_in_any_place_and_never_shown() {
         let parsed = Url::parse(text, &Environment::default()).unwrap();
         assert!(parsed.has_password && !format!("{} {parsed:?}", parsed.url).contains("hunter2"), "{text}");
     }
+
     assert_eq!(server("postgres://a%40b:p%2F?w+@h/d").password.as_deref(), Some("p/?w+"));
     assert_eq!(server("jdbc:postgresql://h/d?user=u&password=a+b%2B").password.as_deref(), Some("a b+"));
     let environment = with_variables(&[("PGPASSWORD", "hunter2")]);
@@ -216,6 +221,7 @@ fn variables_complete_a_url_but_do_not_redirect_a_complete_one() {
         (&*format!("{partial:?}"), partial.tls.mode),
         ("postgres://login@env:7/shop", TlsMode::Disable)
     );
+
     assert!(warnings.is_empty());
     let (complete, warnings) = parse_in("postgres://app@db/shop", &environment);
     assert_eq!((complete.hosts[0].port, complete.tls.mode), (5432, TlsMode::VerifyFull));
@@ -248,6 +254,7 @@ fn the_password_and_service_files_are_read_as_by_libpq() {
         "[a]\nport=1\n\n[shop]\n# Ours\nhost=a,::1,b\nport=7\nuser=app\ndbname=x\n[b]\nport=2\n",
     )
     .unwrap();
+
     let passwords = |mode| {
         fs::set_permissions(&passfile, Permissions::from_mode(mode)).unwrap();
         let (server, warnings) = parse_in("postgres:///shop?service=shop", &environment);

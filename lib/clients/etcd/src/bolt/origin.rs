@@ -24,6 +24,7 @@ pub fn read_origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, C
     if bytes.is_multiple_of(meta.page_bytes) && bytes / meta.page_bytes >= meta.pages {
         return Ok(Origin::Other);
     }
+
     let mut members = BTreeSet::new();
     let mut is_etcd = false;
     for page in leaf_pages(file, meta, meta.root_page)? {
@@ -33,6 +34,7 @@ pub fn read_origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, C
             if bucket_name != b"members" && bucket_name != b"members_removed" {
                 continue;
             }
+
             let pages = match page.bucket(file, bucket)? {
                 (0, _) => vec![page.inline_leaf(file, bucket)?],
                 (root, _) => leaf_pages(file, meta, root)?,
@@ -44,6 +46,7 @@ pub fn read_origin<F: ReadAt + ?Sized>(file: &F, bytes: u64) -> Result<Origin, C
             }
         }
     }
+
     Ok(if is_etcd { Origin::Snapshot(members) } else { Origin::Other })
 }
 
@@ -68,5 +71,6 @@ fn leaf_pages<F: ReadAt + ?Sized>(file: &F, meta: Meta, root: u64) -> Result<Vec
             leaves.push(page);
         }
     }
+
     Ok(leaves)
 }

@@ -45,9 +45,11 @@ impl Page {
         if !(2..pages).contains(&number) {
             return Err(corrupt_page_error("outside the database"));
         }
+
         let offset = number * page_bytes;
         let mut bytes = vec![0; usize::try_from(page_bytes).unwrap_or_default()];
         file.read_exact_at(&mut bytes, offset)?;
+
         let id = u64_at(&bytes, 0).unwrap_or_default();
         let flags = u16_at(&bytes, 8).unwrap_or_default();
         let count = u16_at(&bytes, 10).unwrap_or_default();
@@ -58,9 +60,11 @@ impl Page {
         if flags != BRANCH_PAGE_FLAG && flags != LEAF_PAGE_FLAG {
             return Err(corrupt_page_error("neither branch nor leaf"));
         }
+
         if number + overflow >= pages {
             return Err(corrupt_page_error("continues past the end of the database"));
         }
+
         let length = (overflow + 1) * page_bytes;
         if PAGE_HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
             return Err(corrupt_page_error("has more elements than space"));
@@ -97,6 +101,7 @@ impl Page {
         if element.key_offset + u64::from(element.key_bytes) + u64::from(element.value_bytes) > self.length {
             return Err(self.corruption("an element extends past its end"));
         }
+
         Ok(element)
     }
 
@@ -140,6 +145,7 @@ impl Page {
         if PAGE_HEADER_BYTES + u64::from(count) * ELEMENT_BYTES > length {
             return Err(self.corruption("an inline bucket has more elements than space"));
         }
+
         let offset = self.offset + start;
         Ok(Self {
             number: self.number,

@@ -61,6 +61,7 @@ impl SelEntry {
         let time = u32::from_le_bytes([*t0, *t1, *t2, *t3]);
         let time = if (MIN_ABSOLUTE_TIMESTAMP..u32::MAX).contains(&time) { Some(time) } else { None };
         let id = u16::from_le_bytes([*id_low, *id_high]);
+
         match record_type {
             0xe0.. => Self {
                 id,
@@ -138,6 +139,7 @@ mod tests {
             [0x01, 0x02, 0x02, 0x00, 0x5e, 0x2b, 0x69, 0x20, 0x00, 0x04, 0x08, 0x52, 0x6f, 0xa3, 0xff, 0xff];
         let entry = SelEntry::parse(&bytes);
         assert_eq!((entry.id, entry.time), (0x0201, Some(0x692b_5e00)));
+
         let event = entry.hardware_event();
         assert_eq!((event.id.as_str(), event.time.as_deref()), ("0x0201", Some("2025-11-29T20:56:32Z")));
         assert_eq!(
@@ -167,6 +169,7 @@ mod tests {
         assert_eq!((manufacturer_id, &data[..]), (Some(0x0009_0807), &[10, 11, 12, 13, 14, 15][..]));
         assert!(SelEntry::parse(&bytes).hardware_event().message.ends_with("of maker 591879: 0a0b0c0d0e0f"));
         bytes[2] = 0xe0;
+
         assert_eq!(
             SelEntry::parse(&bytes).record,
             SelRecord::Oem { record_type: 0xe0, manufacturer_id: None, data: bytes[3..].to_vec() }

@@ -59,6 +59,7 @@ impl Trap {
         let u32_at = |offset: usize| (u32::from(u16_at(offset)) << 16) | u32::from(u16_at(offset + 2));
         let mut event_data = [0; 8];
         event_data.copy_from_slice(&fixed_fields[31..39]);
+
         let guid = &fixed_fields[..16];
         let has_guid = guid.iter().any(|&octet| octet != 0) && guid.iter().any(|&octet| octet != 0xff);
         Ok(Self {

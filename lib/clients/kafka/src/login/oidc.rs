@@ -51,20 +51,24 @@ impl TokenEndpoint {
         let url = required(URL)?;
         let id = required(CLIENT_ID)?;
         let secret = required(CLIENT_SECRET)?;
+
         for (name, supported) in [(METHOD, "oidc"), (GRANT_TYPE, "client_credentials")] {
             if settings.get(name).is_some_and(|value| !value.eq_ignore_ascii_case(supported)) {
                 return Err(invalid(format!("{name} can only be {supported}")));
             }
         }
+
         let authority = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
         if authority.and_then(|rest| rest.split('/').next()).is_none_or(|authority| authority.contains('@')) {
             return Err(invalid(format!("{URL} must be https://HOST/PATH, without a user")));
         }
+
         let user_and_password = match settings.get(URL_ENCODE).copied() {
             None | Some("false") => format!("{id}:{secret}"),
             Some("true") => format!("{}:{}", percent_encode(id, ""), percent_encode(secret, "")),
             Some(_) => return Err(invalid(format!("{URL_ENCODE} can only be true or false"))),
         };
+
         let scope = settings.get(SCOPE).filter(|scope| !scope.is_empty());
         let scope = scope.map_or_default(|scope| format!("&scope={}", percent_encode(scope, "")));
         let request = Request::new("POST", url)
@@ -88,6 +92,7 @@ impl TokenEndpoint {
             let failure = FailureReason::new(error.code(), error.kind(), format!("{context}: {error}"));
             FailureReason { hint: hint.or_else(|| error.hint()), ..failure }
         })?;
+
         // The parser's message could quote the token.
         let response = TokenResponse::deserialize(response).map_err(|_| {
             FailureReason::invalid("garbled", format!("{context}: the answer has no access_token"))
@@ -126,6 +131,7 @@ mod tests {
         let jwt = |expiry: u32| {
             format!("h.{}.s", BASE64URL_NOPAD.encode(json!({"exp": expiry}).to_string().as_bytes()))
         };
+
         for (access_token, expires_in, expected) in [
             (jwt(1060), json!(3600), 60),
             (jwt(9000), json!("3599"), 3599),

@@ -81,6 +81,7 @@ impl Login {
                 renew(&state, &fetch);
             }
         });
+
         let started_at = Instant::now();
         loop {
             let reason = match receiver.recv_timeout(POLL_INTERVAL) {
@@ -114,12 +115,14 @@ impl Login {
             native::set_token(native_client(&client), &token.value, token.expires_at, extensions)
         };
         let mut state = self.state();
+
         // Without a valid token, the client waits for the next one.
         if let Err(error) = set_token(&state.token, &state.extensions)
             && SystemTime::now() < state.token.expires_at
         {
             return Err(error);
         }
+
         state.next_client_id += 1;
         let client_id = state.next_client_id;
         state.clients.insert(client_id, Box::new(set_token));
@@ -163,6 +166,7 @@ impl LoginState {
             self.last_lapse =
                 Some((Instant::now(), FailureReason::unavailable(failure.code, failure.message)));
         }
+
         self.token = token;
         self.failure = None;
         for set_token in self.clients.values() {
@@ -190,12 +194,14 @@ fn renew(state: &Weak<Mutex<LoginState>>, fetch: &dyn Fn() -> TokenResult) {
     let Some(first_delay) = state.upgrade().map(|state| Login(state).state().renewal_delay()) else { return };
     let mut renew_at = SystemTime::now() + first_delay;
     let mut retry = Retry::new(RETRY_DELAYS.0, RETRY_DELAYS.1);
+
     loop {
         thread::sleep(POLL_INTERVAL);
         let Some(login) = state.upgrade().map(Login) else { return };
         if SystemTime::now() < renew_at {
             continue;
         }
+
         let result = fetch();
         let mut state = login.state();
         let delay = match result {

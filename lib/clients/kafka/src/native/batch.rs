@@ -83,6 +83,7 @@ impl FetchQueue {
     pub(crate) fn pop<'a>(&mut self) -> Option<QueueEvent<'a>> {
         let owner = self.batch.pop_front()?;
         let raw = owner.raw;
+
         // SAFETY: `owner` keeps the message alive.
         unsafe {
             let c::rd_kafka_message_t { err, offset, .. } = *raw.as_ptr();
@@ -104,6 +105,7 @@ impl FetchQueue {
         if self.forwarded_at.elapsed() >= FORWARD_INTERVAL {
             self.forward();
         }
+
         let mut messages = [ptr::null_mut(); MAX_BATCH_MESSAGES];
         // SAFETY: the queue is alive, and the call writes at most as many pointers as there is room for. With a
         // timeout, it would wait for the batch to fill.

@@ -11,9 +11,11 @@ fn reports_a_failed_delivery_without_a_further_send() {
     brokers.create_topic("V", 1, 1).unwrap();
     let rejection = RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
     brokers.request_errors(RDKafkaApiKey::Produce, &[rejection]);
+
     let connection = Connection::new(&[brokers.bootstrap_servers()]);
     let producer = Producer::open(&connection, Partitioner::Consistent, None, 1000).unwrap();
     producer.send(&OutgoingMessage { topic: "V", value: Some(b"x"), ..OutgoingMessage::default() }).unwrap();
+
     let deadline = Instant::now() + Duration::from_secs(30);
     while producer.check_deliveries().is_ok() {
         assert!(Instant::now() < deadline, "the failure was not reported");
@@ -24,6 +26,7 @@ fn reports_a_failed_delivery_without_a_further_send() {
 #[test]
 fn finds_a_takeover_behind_an_unknown_error() {
     use RDKafkaRespErr::{RD_KAFKA_RESP_ERR_PRODUCER_FENCED, RD_KAFKA_RESP_ERR_UNKNOWN};
+
     let commit = |responses: &[RDKafkaRespErr]| {
         let brokers = MockCluster::new(1).unwrap();
         brokers.create_topic("V", 8, 1).unwrap();
@@ -76,9 +79,11 @@ fn stuck_producer(brokers: &MockCluster<'_, DefaultProducerContext>, has_sent: b
     for partition in 0..8 {
         brokers.partition_leader("V", partition, Some(1)).unwrap();
     }
+
     brokers.coordinator(MockCoordinator::Transaction("t".to_owned()), 1).unwrap();
     brokers.coordinator(MockCoordinator::Group("g".to_owned()), 2).unwrap();
     brokers.broker_down(2).unwrap();
+
     let connection = Connection::new(&[brokers.bootstrap_servers()]);
     let mut producer = Producer::open(&connection, Partitioner::Consistent, Some("t"), 1000).unwrap();
     producer.init_transactions().unwrap();
@@ -86,6 +91,7 @@ fn stuck_producer(brokers: &MockCluster<'_, DefaultProducerContext>, has_sent: b
     if has_sent {
         send_to_all_partitions(&producer);
     }
+
     assert_eq!(producer.send_offsets(&first_offset(), group(&connection)), Err(Error::CoordinatorLost));
     producer.connection = connection.timeout(Duration::from_secs(5));
     producer
@@ -94,6 +100,7 @@ fn stuck_producer(brokers: &MockCluster<'_, DefaultProducerContext>, has_sent: b
 #[test]
 fn a_stuck_producer_asks_the_brokers_whether_it_was_replaced() {
     type Brokers<'a> = MockCluster<'a, DefaultProducerContext>;
+
     let confirm = |has_sent: bool, prepare: fn(&Brokers)| {
         thread::spawn(move || {
             let brokers = MockCluster::new(2).unwrap();
@@ -102,6 +109,7 @@ fn a_stuck_producer_asks_the_brokers_whether_it_was_replaced() {
             producer.confirm_not_replaced()
         })
     };
+
     let fence = |brokers: &Brokers| {
         let fenced = RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_PRODUCER_EPOCH;
         brokers.request_errors(RDKafkaApiKey::Produce, &[fenced]);

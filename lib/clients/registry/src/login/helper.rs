@@ -61,10 +61,12 @@ const NOT_FOUND_MESSAGE: &str = "credentials not found";
 pub(crate) fn get_credentials(name: &str, server: &str, timeout: Duration) -> Result<Option<Login>, Error> {
     let program = format!("docker-credential-{name}");
     let helper_error = |reason: &str| Error::Failed { program: program.clone(), reason: reason.to_owned() };
+
     // A name with a slash could select a program at any path.
     if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)) {
         return Err(helper_error("not a valid helper name"));
     }
+
     let run_options =
         RunOptions { input: server.into(), max_output_bytes: 64 << 10, ..RunOptions::with_timeout(timeout) };
     let output = process::run(Command::new(&program).arg("get"), &run_options)?;
@@ -77,6 +79,7 @@ pub(crate) fn get_credentials(name: &str, server: &str, timeout: Duration) -> Re
             return if message.contains(NOT_FOUND_MESSAGE) { Ok(None) } else { Err(helper_error(message)) };
         }
     }
+
     let HelperOutput { username, secret } =
         serde_json::from_slice(&output.stdout).map_err(|_| helper_error("its output is not a login"))?;
     Ok(Some(match username.as_str() {

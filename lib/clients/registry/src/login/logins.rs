@@ -136,6 +136,7 @@ impl Config {
         if let Some(login) = self.lookup_in_auths(registry, repository)? {
             return Ok(Some(login));
         }
+
         match self.creds_store.as_str() {
             "" => Ok(None),
             // Docker Hub's credentials are stored under its v1 API address.
@@ -177,6 +178,7 @@ impl Auth {
             let (user, secret) = pair.trim_end_matches('\0').split_once(':')?;
             password_login(user, secret)
         };
+
         Ok(match self {
             Self { identitytoken: token, .. } if !token.is_empty() => Some(Login::Identity(token.clone())),
             Self { registrytoken: token, .. } if !token.is_empty() => Some(Login::Token(token.clone())),
@@ -225,6 +227,7 @@ mod tests {
               "HttpHeaders":{"a":"b"}}"#,
         )
         .unwrap();
+
         assert_eq!(user(&logins, "docker.io", "library/debian").as_deref(), Some("a:1"));
         assert_eq!(user(&logins, "plain.lan:5000", "x").as_deref(), Some("b:2"));
         assert_eq!(user(&logins, "quay.lan", "team/app").as_deref(), Some("c:3"));

@@ -144,6 +144,7 @@ fn serve(
                 return;
             }
         }
+
         let mut request_line_parts = head.split(' ');
         let method = request_line_parts.next().unwrap().to_owned();
         let target = request_line_parts.next().unwrap().to_owned();
@@ -152,11 +153,13 @@ fn serve(
         let query = query.to_owned();
         let mut request = MockRequest { method, path, query, head, unread_bytes: 0, stream };
         request.unread_bytes = request.header("content-length").map_or(0, |length| length.parse().unwrap());
+
         let reply = {
             let mut state = state.lock().unwrap();
             state.log.push(format!("{} {target}", request.method));
             fault(&mut request, &mut state).unwrap_or_else(|| handle_request(&mut request, &mut state))
         };
+
         let is_head = request.method == "HEAD";
         let all_read = request.unread_bytes == 0;
         match reply {
@@ -172,6 +175,7 @@ fn serve(
                 for (name, value) in &headers {
                     response_head += &format!("{name}: {value}\r\n");
                 }
+
                 let body = if is_head { &[] } else { &*body };
                 let write_result = writer.write_all(&[response_head.as_bytes(), b"\r\n", body].concat());
                 if write_result.is_err() {
@@ -186,6 +190,7 @@ fn serve(
                 }
             }
         }
+
         stream = request.stream;
     }
 }
@@ -196,6 +201,7 @@ fn handle_request(request: &mut MockRequest, state: &mut RegistryState) -> Reply
         return respond(200);
     };
     let (kind, name) = api_path.split_once('/').unwrap_or((&api_path, ""));
+
     match (&*request.method, kind, name) {
         ("GET" | "HEAD", "manifests", name) => match state.manifests.get(name) {
             Some((media_type, text)) => {

@@ -31,6 +31,7 @@ impl Writer<'_> {
         if self.out.len() > self.max_len {
             return Err(ValueError::new("more than 64 MiB of JSON"));
         }
+
         let descriptor = message.descriptor();
         let only_field = match WellKnown::of(&descriptor) {
             Some(WellKnown::Wrapper) => descriptor.get_field(1),
@@ -58,6 +59,7 @@ impl Writer<'_> {
         if let Some(field) = field.filter(has_value) {
             return self.value(&message.get_field(field), &field.kind());
         }
+
         self.out.extend_from_slice(b"null");
         Ok(())
     }
@@ -99,6 +101,7 @@ impl Writer<'_> {
                 })?;
             }
         }
+
         Ok(())
     }
 

@@ -45,6 +45,7 @@ fn to_message(descriptor: &MessageDescriptor, json: Json) -> Result<DynamicMessa
     if let Some(field) = descriptor.get_field(number) {
         set(number, to_field(&field, json)?)?;
     }
+
     Ok(message)
 }
 
@@ -64,6 +65,7 @@ fn to_plain_message(descriptor: &MessageDescriptor, json: Json) -> Result<Dynami
         let value = to_field(&field, json).map_err(|error| error.in_field(&name))?;
         message.try_set_field(&field, value).map_err(|cause| error(cause.to_string()))?;
     }
+
     match descriptor
         .fields()
         .find(|field| field.cardinality() == Cardinality::Required && !message.has_field(field))

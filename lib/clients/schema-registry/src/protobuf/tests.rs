@@ -63,6 +63,7 @@ fn well_known_types_are_plain_values() {
         r#""card":null,"token":"AP8="}"#
     );
     assert_eq!(decode(&order, &encode(&order, json).unwrap()), json);
+
     let types: Vec<String> = order.columns().iter().map(|(_, column_type)| column_type.to_string()).collect();
     assert_eq!(types.join(" "), "json json timestamp string int json date decimal string string");
     let logical_types: Vec<_> = order

@@ -46,6 +46,7 @@ impl WellKnown {
         let nanos = |seconds: i64, number| {
             Some(i128::from(seconds) * NANOS_PER_SECOND + i128::from(integer(number)?))
         };
+
         match self {
             Self::Timestamp => write::timestamp(nanos(integer(1)?, 2)?, true, out),
             Self::Duration => {
@@ -66,6 +67,7 @@ impl WellKnown {
             Self::Decimal => write::decimal(message.get_field_by_number(1)?.as_bytes()?, integer(3)?, out)?,
             Self::Wrapper | Self::Json => return None,
         }
+
         Some(())
     }
 
@@ -76,6 +78,7 @@ impl WellKnown {
         let seconds_and_nanos = |seconds: i128, nanos: i128| {
             Some(vec![Value::I64(seconds.try_into().ok()?), Value::I32(nanos.try_into().ok()?)])
         };
+
         match self {
             Self::Timestamp => {
                 let nanos = parse::timestamp(text)?;

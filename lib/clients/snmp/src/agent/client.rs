@@ -98,6 +98,7 @@ impl Agent {
                 }
             }
         }
+
         Ok(results)
     }
 
@@ -131,6 +132,7 @@ impl Agent {
                 return Ok(flow);
             }
         }
+
         Ok(CONTINUE)
     }
 
@@ -177,6 +179,7 @@ impl Agent {
             if !response.as_ref().is_err_and(is_overload) {
                 return response;
             }
+
             if rows == 1 {
                 // Some agents do not support `GetBulk` at all.
                 let get_next_response =
@@ -186,6 +189,7 @@ impl Agent {
             }
             self.max_repetitions = rows * oid_count / 2;
         }
+
         self.request_checked(Pdu { kind: PduType::GetNext, ..Pdu::request(last_oids) }, self.max_attempts)
     }
 
@@ -210,6 +214,7 @@ fn dispatch_bindings(
         if subtree_ended[column] {
             continue;
         }
+
         if binding.value == Value::EndOfMibView || binding.oid.strip_prefix(&roots[*root]).is_none() {
             subtree_ended[column] = true;
         } else if binding.oid > *last_oid {
@@ -221,6 +226,7 @@ fn dispatch_bindings(
             visit(*root, Err(Error::invalid("loop", message)))?;
         }
     }
+
     let mut subtree_ended = subtree_ended.into_iter();
     cursors.retain(|_| !subtree_ended.next().unwrap_or_default());
     CONTINUE

@@ -104,11 +104,13 @@ impl UserSession {
             return ScopedPdu { context_engine_id: Vec::new(), context_name: Vec::new(), pdu: discovery }
                 .seal(&header, None, [0; 8]);
         }
+
         let elapsed = u32::try_from(self.clock.received_at.elapsed().as_secs()).unwrap_or(u32::MAX);
         header.engine_id.clone_from(&self.engine_id);
         header.user = self.login.name.clone().into_bytes();
         header.engine_boots = self.clock.boots;
         header.engine_time = self.clock.time.saturating_add(elapsed);
+
         let scoped_pdu = ScopedPdu {
             context_engine_id: self.engine_id.clone(),
             context_name: self.context.clone(),
@@ -127,6 +129,7 @@ impl UserSession {
                 return Err(Error::unavailable("protocol", format!("its answer is not trusted: {reason}")));
             }
         };
+
         match scoped_pdu.pdu.kind {
             PduType::Report if message.header.message_id == id => {
                 self.handle_report(message, &scoped_pdu.pdu)
@@ -153,6 +156,7 @@ impl UserSession {
             .and_then(|binding| binding.oid.strip_prefix(&usm_stats)?.first().copied());
         let auth_error = |reason: String| Error::invalid("auth", reason);
         let user = &self.login.name;
+
         Err(match counter {
             Some(2 | 4) if !message.header.engine_id.is_empty() => {
                 self.clock = EngineClock {

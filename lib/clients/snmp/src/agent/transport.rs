@@ -49,6 +49,7 @@ impl Transport {
             SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
             SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
         };
+
         // The socket is not connected, because an agent with several addresses may respond from any of them.
         let socket = UdpSocket::bind(local_address).map_err(|error| socket_error(&error))?;
         // An unconnected socket reports ICMP errors such as a closed port only with this option.
@@ -57,6 +58,7 @@ impl Transport {
             SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
         };
         recv_errors.map_err(|error| socket_error(&error.into()))?;
+
         Ok(Self {
             socket,
             peer,
@@ -75,6 +77,7 @@ impl Transport {
         self.request_count += 1;
         self.request_id = self.request_id.checked_add(1).unwrap_or(1);
         request.request_id = self.request_id;
+
         let mut resyncs = 0;
         let mut last_error = None;
         for _ in 0..max_attempts {
@@ -91,6 +94,7 @@ impl Transport {
                 }
             }
         }
+
         Err(last_error.unwrap_or_else(|| self.no_response_error(max_attempts)))
     }
 
@@ -115,6 +119,7 @@ impl Transport {
                 Err(error) => *last_error = Some(error),
             }
         }
+
         Ok(None)
     }
 
@@ -124,14 +129,17 @@ impl Transport {
             if self.config.stop.is_requested() {
                 return Err(Error::unavailable("interrupted", self.config.stop.reason()));
             }
+
             let now = Instant::now();
             if now >= self.config.deadline {
                 return Err(Error::unavailable("deadline", "not done within --timeout"));
             }
+
             let time_left = deadline.min(self.config.deadline).saturating_duration_since(now);
             if time_left.is_zero() {
                 return Ok(false);
             }
+
             let timeout = PollTimeout::try_from(time_left.as_millis() + 1).unwrap_or(PollTimeout::MAX);
             let mut fds = [
                 PollFd::new(self.socket.as_fd(), PollFlags::POLLIN),
@@ -201,6 +209,7 @@ mod tests {
             deadline: Instant::now(),
             stop: process::StopSignal::on_signals().unwrap().into(),
         };
+
         let server = UdpSocket::bind("127.0.0.1:0").unwrap();
         let agent = crate::agent::Agent::open(&server.local_addr().unwrap().to_string(), &config).unwrap();
         let output = format!("{agent:?}");

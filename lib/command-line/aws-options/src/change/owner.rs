@@ -65,6 +65,7 @@ pub fn foreign_owner(tags: &Tags) -> Option<String> {
     let lowercase_letters =
         |text: &str| text.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphabetic(), "");
     let known_owner = OWNER_TAGS.iter().find_map(|(key, owner)| Some(format!("{owner} {}", tags.get(*key)?)));
+
     known_owner.or_else(|| {
         tags.iter().find_map(|(key, value)| {
             let key_letters = lowercase_letters(key);

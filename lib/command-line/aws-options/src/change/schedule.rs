@@ -33,6 +33,7 @@ impl Cron {
         if (day == "?") == (weekday == "?") {
             return Err("cron(…) needs `?` for either the day of the month or the day of the week".into());
         }
+
         parse_field(hour, "hour", 0..=23, &[])?;
         let months = parse_field(month, "month", 1..=12, &MONTHS)?;
         let day = day.to_ascii_uppercase();
@@ -50,6 +51,7 @@ impl Cron {
                 return Err(format!("the month {month} has no day {day}"));
             }
         }
+
         let minutes = parse_field(minute, "minute", 0..=59, &[])?;
         Ok(Self { minutes, months, years: parse_field(year, "year", 1970..=2199, &[])? })
     }
@@ -83,6 +85,7 @@ fn parse_field(
                 None => (parse_value(span)?, parse_value(span)?),
             }
         };
+
         let step = step.unwrap_or("1").parse().ok().filter(|step| *step > 0)?;
         // A range such as `fri-mon` wraps around.
         let values = (first..=*range.end()).chain(range.clone());
@@ -133,6 +136,7 @@ mod tests {
         ] {
             assert!(parse(expression).is_ok(), "{expression}");
         }
+
         assert_eq!(parse("5/20,1-2 * * * ? *").unwrap().minutes, [1, 2, 5, 25, 45].into());
     }
 
@@ -148,6 +152,7 @@ mod tests {
         ] {
             assert!(parse(expression).is_err(), "{expression}");
         }
+
         assert!(parse("0 4 1 * ? 2020").unwrap().has_ended() && !parse("0 4 1 * ? *").unwrap().has_ended());
     }
 

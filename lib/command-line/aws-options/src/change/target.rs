@@ -24,6 +24,7 @@ pub fn server_identity(client: &ServiceClient, is_undo: bool) -> ServerIdentity 
         let access_key_hash = files::sha256_hex(key_id.as_bytes());
         identity = identity.with("access key hash", format!("{access_key_hash:.12}"));
     }
+
     match account {
         Some(account) => identity.with("account", account),
         None => identity,
@@ -61,6 +62,7 @@ impl WriteTimes {
             );
             return false;
         }
+
         self.earliest_write_at = Some(earliest_write_at.min(modified_at));
         true
     }

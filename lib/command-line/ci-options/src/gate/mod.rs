@@ -57,6 +57,7 @@ impl JunitArgs {
         if matches!(gate_result, Ok(Answer::No)) {
             explain_failure(gate, &cases).iter().for_each(cli::info);
         }
+
         let Some(file) = &self.file else { return gate_result };
         if !cases.iter().any(|case| case.class == gate && case.name == VERDICT_CASE_NAME) {
             cases.insert(0, verdict_case(gate, &gate_result));
@@ -64,10 +65,12 @@ impl JunitArgs {
         if matches!(gate_result, Ok(Answer::Yes)) {
             cases.iter_mut().for_each(skip_if_failed);
         }
+
         let junit_xml = ci_reports::junit::write(gate, &cases);
         let attributes = files::Attributes::mode(0o644);
         let write_result = files::replace(file, junit_xml.as_bytes(), &attributes)
             .context(format!("writing {}", file.display()));
+
         match (gate_result, write_result) {
             (Ok(Answer::Yes), Err(error)) => Err(error),
             // The gate's own failure takes precedence over the write error.
@@ -95,6 +98,7 @@ fn explain_failure(gate: &str, cases: &[TestCase]) -> Vec<String> {
     if let Some((_, verdict)) = verdicts.first() {
         return verdict.details.lines().map(str::to_owned).collect();
     }
+
     let describe = |(case, cause): &(&TestCase, &Cause)| format!("{}: {}", case.name, cause.message);
     let mut lines: Vec<_> = failures.iter().take(MAX_LOGGED_CASES).map(describe).collect();
     lines.push(match failures.len() {
@@ -151,11 +155,13 @@ mod tests {
             status == 0 && junit_xml.contains(r#"tests="2" failures="0" errors="0" skipped="1""#),
             "{junit_xml}"
         );
+
         let (status, junit_xml) = run_gate(Ok(Answer::No));
         assert!(
             status == 1 && junit_xml.contains(r#"tests="2" failures="2" errors="0" skipped="0""#),
             "{junit_xml}"
         );
+
         let (status, junit_xml) = run_gate(Err(Error::unavailable("asking", "no answer").hint("wait")));
         assert!(status == 3 && junit_xml.contains(r#"failures="1" errors="1""#), "{junit_xml}");
         assert!(junit_xml.contains("asking: no answer\nhint: wait"), "{junit_xml}");
@@ -174,6 +180,7 @@ mod tests {
             answer.unwrap() == Answer::No && junit_xml.contains(">no tests\nold</failure>"),
             "{junit_xml}"
         );
+
         assert!(
             junit_xml.contains(r#"tests="1" failures="1""#) && failed_verdict("a-gate", &[]).is_none(),
             "{junit_xml}"

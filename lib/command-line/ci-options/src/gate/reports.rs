@@ -72,6 +72,7 @@ impl ReportArgs {
                 },
                 Err(error) => Err(error),
             };
+
             matched_patterns.extend(pattern_indexes);
             match parse_result {
                 Ok(report) => on_report(ParsedReport { name, file, report }),
@@ -81,11 +82,13 @@ impl ReportArgs {
                 }
             }
         }
+
         match &skip_reasons[..] {
             [] => {}
             [only] => cli::warn(format!("skipping {only}")),
             [first, others @ ..] => cli::warn(format!("skipping {first} and {} more", others.len())),
         }
+
         let unmatched_patterns =
             self.patterns.iter().enumerate().filter(|(index, _)| !matched_patterns.contains(index));
         unread_reports.unmatched_patterns.extend(unmatched_patterns.map(|(_, pattern)| pattern.clone()));
@@ -110,6 +113,7 @@ impl ReportArgs {
                 }
             }
         }
+
         Ok(matched_files)
     }
 }
@@ -171,6 +175,7 @@ fn expand_glob(pattern: &str, unread: &mut UnreadReports) -> Result<Vec<PathBuf>
             }
         }
     }
+
     Ok(paths)
 }
 
@@ -198,6 +203,7 @@ mod tests {
         for name in ["a/b/1.xml", "a/2.xml", "a/3.txt", "x[1].xml"] {
             std::fs::write(path(name), "").unwrap();
         }
+
         let find = |patterns: &[&str]| {
             let reports = ReportArgs { patterns: patterns.iter().map(|pattern| path(pattern)).collect() };
             let name =
@@ -220,6 +226,7 @@ mod tests {
         write("a.xml", "<testsuite/>");
         write("b.xml", "<testsuite>");
         write("c.xml", "<pmd/>");
+
         let patterns = vec![directory.path().to_string_lossy().into_owned(), "no/*.xml".to_owned()];
         let is_other_format =
             |error: &ci_reports::junit::Error| matches!(error, ci_reports::junit::Error::UnexpectedRoot(_));
@@ -231,6 +238,7 @@ mod tests {
             assert_eq!((count, unread.files.len(), &unread.unmatched_patterns[..]), (1, 2, &patterns[1..]));
             unread
         };
+
         let undecided_verdict = read_reports().verdict(&[]);
         let failing_verdict = read_reports().verdict(&["bad".to_owned()]);
         assert_eq!((undecided_verdict, failing_verdict), (None, Some(false)));

@@ -53,12 +53,14 @@ impl MetricsPage {
         if series.peek().is_none() {
             return;
         }
+
         let (family, kind) = match (name.strip_suffix("_total"), self.format) {
             // In OpenMetrics, the family name of a counter omits the `_total` suffix.
             (Some(family), Format::OpenMetrics) => (family, "counter"),
             (Some(_), Format::Prometheus) => (name, "counter"),
             (None, _) => (name, "gauge"),
         };
+
         let page_text = &mut self.page_text;
         let should_escape_quotes = self.format == Format::OpenMetrics;
         let _ = writeln!(
@@ -66,6 +68,7 @@ impl MetricsPage {
             "# HELP {family} {}\n# TYPE {family} {kind}",
             escape(help, should_escape_quotes)
         );
+
         for (labels, value) in series {
             page_text.push_str(name);
             let mut separator = '{';
@@ -78,6 +81,7 @@ impl MetricsPage {
                 );
                 separator = ',';
             }
+
             let closing_brace = if separator == '{' { "" } else { "}" };
             let _ = writeln!(page_text, "{closing_brace} {value}");
         }

@@ -27,6 +27,7 @@ impl<'a> Sample<'a> {
             labels.push((label, &quoted[..end]));
             rest = &quoted[end + 1..];
         }
+
         let value = rest.trim_start_matches(['{', ',', '}']).split_whitespace().next()?.parse().ok()?;
         Some(Self { name, labels, value })
     }

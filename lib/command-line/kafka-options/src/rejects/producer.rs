@@ -60,6 +60,7 @@ impl RejectProducer {
                 Producer::open(connection, Partitioner::Murmur2, None, MAX_MESSAGE_BYTES).context(&context)?
             }
         };
+
         let keeper = format!("{} {topic}", self.group);
         let message = OutgoingMessage {
             topic: &topic,

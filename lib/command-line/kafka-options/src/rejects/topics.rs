@@ -103,6 +103,7 @@ impl RejectTopics {
         if self.pending.is_empty() {
             return Ok(());
         }
+
         self.producer.flush()?;
 
         let context = format!("counting bad rows in the group {}", self.group);
@@ -125,6 +126,7 @@ impl RejectTopics {
             let offsets = BTreeMap::from([(partition, CommittedOffset { offset: 0, metadata })]);
             consumer.commit(&offsets).context(&context)?;
         }
+
         Ok(())
     }
 }

@@ -58,6 +58,7 @@ impl EncodingArgs {
                 "--subject and --message-type need --value-schema",
             ));
         }
+
         let read = |path: &PathBuf| {
             if path == Path::new(LATEST) {
                 return Ok(SchemaSource::Latest);
@@ -65,6 +66,7 @@ impl EncodingArgs {
             let source = if self.no_register { SchemaSource::LookUp } else { SchemaSource::Register };
             SchemaFile::read(path).map(source).context("reading a schema")
         };
+
         // Both files are read before either is registered.
         let key_source = self.key_schema.as_ref().map(read).transpose()?;
         let value_source = value_schema.as_ref().map(read).transpose()?;
@@ -76,6 +78,7 @@ impl EncodingArgs {
             })?;
             Encoder::new(registry, &subject, source, message_type).map(Some).context(&context)
         };
+
         let value_subject = self.subject.clone().unwrap_or_else(|| format!("{topic_name}-value"));
         Ok(Encoders {
             value: encoder(value_source, value_subject, self.message_type.as_deref())?,

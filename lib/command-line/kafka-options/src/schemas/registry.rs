@@ -69,6 +69,7 @@ impl RegistryArgs {
             }
             (None, None) => return Ok(None),
         };
+
         let urls = urls
             .parse::<SecretRef>()
             .map_or_else(|_| Ok(urls.clone()), |reference| read_secret(&reference))?;
@@ -83,6 +84,7 @@ impl RegistryArgs {
             }
             (None, None) => None,
         };
+
         let tls = TlsArgs {
             ca_file: self.registry_ca_file.clone(),
             cert_file: self.registry_cert_file.clone(),

@@ -33,6 +33,7 @@ pub fn apply(
     let resumed_transaction = find_unfinished(last_transaction.as_ref(), &path, &target)?;
     let mut ineffective_names = Vec::new();
     let mut fixed_count = 0;
+
     if !operations.is_empty() || resumed_transaction.is_some() {
         suspend_other_transaction(last_transaction.as_ref(), &path, &target)?;
         let suspended_journal = suspended_path(&path, &target);
@@ -58,6 +59,7 @@ pub fn apply(
             _ => transaction.store(&path)?,
         }
     }
+
     let findings =
         refusal_findings(tool, &refused_changes).chain(ineffective_findings(tool, &ineffective_names));
     let findings: Vec<_> = findings.chain(server.unresolved_findings(desired)?).collect();
@@ -104,6 +106,7 @@ fn merge_operations(resumed: Option<Transaction>, operations: &[Operation]) -> V
             None => merged_operations.push(operation.clone()),
         }
     }
+
     merged_operations
 }
 
@@ -126,9 +129,11 @@ pub(super) fn execute_operations(
         for operation in accepted_operations {
             out.emit(&operation.to_change_record())?;
         }
+
         out.flush()?;
         all_rejected.extend(rejected_changes);
     }
+
     Ok(all_rejected)
 }
 

@@ -29,6 +29,7 @@ impl Diff {
                 diff.add(server, &name, Some(live_object), None);
             }
         }
+
         Ok(diff)
     }
 
@@ -61,6 +62,7 @@ pub fn check(
     let differing_names = diff.operations.iter().map(|operation| &operation.name);
     let differing_names = differing_names.chain(diff.refused_changes.iter().map(|refused| &refused.name));
     let failing_names: HashSet<_> = differing_names.clone().collect();
+
     let mut seen_names = HashSet::new();
     let names = desired
         .iter()

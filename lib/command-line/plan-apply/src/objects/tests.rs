@@ -156,6 +156,7 @@ fn interrupted_apply_survives_an_apply_to_another_target() {
     let south_server = FakeServer { region: "south", objects: BTreeMap::new(), ..fixture.server.clone() };
     fixture.server.writes_left = 1;
     assert!(fixture.apply().is_err());
+
     let north_server = std::mem::replace(&mut fixture.server, south_server);
     fixture.apply().unwrap();
     assert_eq!(fixture.undo(), Answer::Yes);

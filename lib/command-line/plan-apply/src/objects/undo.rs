@@ -23,6 +23,7 @@ pub fn undo(
     let Some(transaction) = Transaction::load(&path)?.filter(|last| !last.operations.is_empty()) else {
         return Err(Error::invalid("undoing", format!("nothing to undo in {}", path.display())));
     };
+
     let target = server.target()?;
     if let Some(recorded_identity) =
         transaction.target.as_ref().filter(|recorded_identity| !recorded_identity.matches(&target))
@@ -30,6 +31,7 @@ pub fn undo(
         let reason = format!("the last apply changed {recorded_identity}, not {target}");
         return refuse(&reason, "give undo the same connection options as apply", "other-target", out);
     }
+
     let applied_at = path.metadata().and_then(|file| file.modified());
     let applied_at = applied_at.context(format!("reading {}", path.display()))?;
 
@@ -45,6 +47,7 @@ pub fn undo(
             }
             UndoAction::Write(object) => reverts.push(Operation::new(name, live_object.clone(), object)),
         }
+
         if let (None, Some(live_object)) = (&transaction.target, &live_object)
             && !server.is_original(name, live_object, applied_at)?
         {
@@ -53,6 +56,7 @@ pub fn undo(
             return refuse(&reason, "give undo the same connection options as apply", "other-target", out);
         }
     }
+
     let rejected_changes = execute_operations(&reverts, server, out)?;
     let accepted_reverts = reverts
         .iter()
@@ -61,6 +65,7 @@ pub fn undo(
     if rejected_changes.is_empty() && ineffective_names.is_empty() {
         remove_if_exists(&path)?;
     }
+
     out.emit_findings(
         refusal_findings(tool, &rejected_changes).chain(ineffective_findings(tool, &ineffective_names)),
     )
@@ -102,9 +107,11 @@ fn revert_fields(before: Option<&Value>, written: Option<&Value>, live: Option<&
     if before == written {
         return live.cloned();
     }
+
     let (Some(Value::Object(written)), Some(Value::Object(live))) = (written, live) else {
         return before.cloned();
     };
+
     let old_fields = match before {
         Some(Value::Object(fields)) => Some(fields),
         Some(_) => return before.cloned(),

@@ -26,6 +26,7 @@ fn suggested_rule(text: &str) -> Option<String> {
     let list = if fields.is_empty() { "FIELD".to_owned() } else { fields.join(", ") };
     let first = fields.first().unwrap_or(&"FIELD");
     let second = |default| fields.get(1).copied().unwrap_or(default);
+
     Some(match name {
         "require" | "keep" | "drop" | "trim" | "lower" | "upper" => format!("{name}: [{list}]"),
         "mask" => format!(
@@ -46,6 +47,7 @@ pub(crate) fn rule(field: &Field) -> Option<Rule> {
         field.report_with_hint("expected a rule, not text", format!("write {example}"));
         return None;
     }
+
     let entries = field.entries()?;
     let [(name, argument)] = entries.as_slice() else {
         field.report_with_hint("expected one rule", "each rule is an item of the list: - trim: [name]");
@@ -86,6 +88,7 @@ pub(crate) fn rule(field: &Field) -> Option<Rule> {
                 value: Value::Text((*name).to_owned()),
                 boolean_spelling: None,
             };
+
             let problems = yaml::Problems::default();
             Field::root(&name_node, &problems).one_of(&choices);
             match problems.into_sorted().into_iter().next() {
@@ -111,6 +114,7 @@ fn decode_field_map<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Opt
             Err(message) => entry.report(message),
         }
     }
+
     if entries.is_empty() {
         field.report("at least one field is required");
     }
@@ -145,6 +149,7 @@ fn decode_renames(field: &Field) -> Option<BTreeMap<FieldPath, FieldPath>> {
             );
         }
     }
+
     Some(renames)
 }
 
@@ -209,6 +214,7 @@ fn decode_dedupe_rule(field: &Field) -> Option<Dedupe> {
     let within = keys.optional("within", validators::positive_span);
     let time = keys.optional("time", decode_from_str);
     keys.finish();
+
     match (max_keys, within, &time) {
         (None, None, _) => {
             field.report("missing how long keys are remembered: last: N, or within: 10m with time: FIELD");
@@ -219,5 +225,6 @@ fn decode_dedupe_rule(field: &Field) -> Option<Dedupe> {
         (_, None, Some(_)) => field.report("`time` needs `within`"),
         _ => {}
     }
+
     Some(Dedupe { key: key?, last: max_keys.unwrap_or_else(defaults::dedupe_last), within, time })
 }

@@ -78,6 +78,7 @@ pub fn expected_fields(rules: &[Rule]) -> ndjson::FieldNameChecker {
         if matches!(rule, Rule::Jq(_)) {
             break;
         }
+
         let fields = rule.fields();
         for field in
             fields.into_iter().filter(|field| !created_fields.iter().any(|parent| field.is_within(parent)))
@@ -93,6 +94,7 @@ pub fn expected_fields(rules: &[Rule]) -> ndjson::FieldNameChecker {
             _ => {}
         }
     }
+
     field_checker
 }
 
@@ -173,6 +175,7 @@ impl Rule {
         ) -> Vec<Rule> {
             items.into_iter().map(|item| rule(std::iter::once(item).collect())).collect()
         }
+
         match self {
             Self::Require(fields) => per_item(fields, Self::Require),
             Self::Drop(fields) => per_item(fields, Self::Drop),
@@ -275,18 +278,22 @@ impl FromStr for Template {
                 unparsed_text = after;
                 continue;
             }
+
             let (field, after) =
                 unparsed_text.split_once('}').filter(|_| brace == "{").ok_or_else(syntax_error)?;
             if field.contains('{') {
                 return Err(syntax_error());
             }
+
             let field = field.parse()?;
             if !literal.is_empty() {
                 segments.push(Segment::Text(std::mem::take(&mut literal)));
             }
+
             segments.push(Segment::Field(field));
             unparsed_text = after;
         }
+
         literal.push_str(unparsed_text);
         if !literal.is_empty() {
             segments.push(Segment::Text(literal));
@@ -330,6 +337,7 @@ impl FromStr for Cast {
                 excerpt(text)
             )
         };
+
         let formats = text.strip_prefix("timestamp:");
         let decimal_arguments = text.strip_circumfix("decimal(", ')');
         match (text, decimal_arguments, formats) {
@@ -391,6 +399,7 @@ impl FromStr for Range {
             text => Decimal::parse(text).map(Some).ok_or_else(syntax_error),
         };
         let range = Self { min: bound(min)?, max: bound(max)? };
+
         match (&range.min, &range.max) {
             (None, None) => Err(syntax_error()),
             (Some(min), Some(max)) if min > max => Err(format!("the range `{}` is empty", excerpt(text))),

@@ -31,6 +31,7 @@ impl<'a> Graph<'a> {
             Mode::Incremental if self.kind(&source.to) == TopicKind::Events && !self.has_copies(source) => {}
             Mode::Cdc | Mode::Incremental => conflicts.extend(self.undeclared_changes(source)),
         }
+
         conflicts
     }
 
@@ -94,6 +95,7 @@ impl<'a> Graph<'a> {
                 "if rows are never deleted, or are to be kept, add never_deleted: true; otherwise use mode: cdc or snapshot",
             ));
         }
+
         conflicts
     }
 

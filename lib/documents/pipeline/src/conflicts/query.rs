@@ -22,6 +22,7 @@ impl Graph<'_> {
                 conflicts.extend(self.unordered_input(step, &input.topic));
             }
         }
+
         conflicts
     }
 
@@ -58,6 +59,7 @@ impl Graph<'_> {
         if is_of_query || self.is_captured(topic) || self.kind(topic) == TopicKind::Results {
             return None;
         }
+
         let Some(source) = self.only_source(topic) else {
             return Some(("only a source, a captured table, and a query bring their columns", LIST_THEM));
         };
@@ -70,9 +72,11 @@ impl Graph<'_> {
                 "name the table in a capture, and read its topic",
             ));
         }
+
         if source.clean.iter().any(|rule| matches!(rule, Rule::Jq(_))) {
             return Some(("the columns after a rule `jq` are not known", LIST_THEM));
         }
+
         match self.kind(topic) {
             _ if input.time.is_some() => None,
             TopicKind::Snapshots if is_nifi && settings.partitions > 1 => Some((

@@ -20,6 +20,7 @@ impl Graph<'_> {
             Sink::Warehouse(warehouse) => conflicts.extend(self.mode_conflict(step, warehouse)),
             Sink::Nosql(store) => conflicts.extend(self.version_conflict(step, store)),
         }
+
         conflicts
     }
 
@@ -44,6 +45,7 @@ impl Graph<'_> {
         if !changes_rows || settings.partitions == 1 || !settings.key.is_empty() || self.is_captured(origin) {
             return None;
         }
+
         Some(Conflict {
             path: format!("topics.{origin}.key"),
             message: format!(
@@ -79,6 +81,7 @@ impl Graph<'_> {
                 "store the topics of events in a lake step of their own",
             ));
         }
+
         conflicts
     }
 
@@ -151,9 +154,11 @@ impl Graph<'_> {
                 "store it by a step of its own, in another `table`",
             ));
         }
+
         if store.version_field.is_some() {
             return None;
         }
+
         Some(Conflict::new(
             step,
             "from",

@@ -40,8 +40,10 @@ fn each_pair_of_writer_and_reader_is_right_or_refused() {
         "sinks: [{kind: lake, name: l, from: [t], url: 'file:l'}, {kind: warehouse, name: r, from: l, url: 'postgres://u@h/w'}]".to_owned(),
         "sinks: [{kind: nosql, name: r, from: [t], store: redis, table: t, pk: id}]".to_owned(),
     ];
+
     let by_time = format!("{SOURCE}, mode: incremental, cursor: [at, id]");
     let nifi = format!("{SOURCE}, engine: nifi, mode: incremental, cursor: [id], safe_because: one writer");
+
     // `!` is a refusal, for each reader: directly, and behind a transform.
     let writers = [
         (format!("{SOURCE}, mode: incremental, cursor: [id]}}]"), "...... ......"),
@@ -61,6 +63,7 @@ fn each_pair_of_writer_and_reader_is_right_or_refused() {
         (format!("queries: [{{name: w, from: {{a: {COLUMNS}}}, to: t, emit: update, sql: 'SELECT id FROM a'}}]"), "!!!... !!!..."),
         ("captures: [{name: c, from: d, tables: [a]}]\nqueries: [{name: w, from: {a: {}}, to: t, sql: 'SELECT id FROM a'}]".to_owned(), "!!.... !!...."),
     ];
+
     let transform = "transforms: [{name: x, from: t, to: u, clean: [{trim: [note]}]}]";
     let mark = |parts: &[&str]| if parse(TOPICS, parts).is_ok() { '.' } else { '!' };
 
@@ -81,6 +84,7 @@ fn a_store_follows_from_what_its_topic_holds() {
     assert_eq!(storage(&format!("{SOURCE}}}]")), Storage::Replace);
     assert_eq!(storage(&format!("{SOURCE}, mode: incremental, cursor: [id]}}]")), Storage::Append);
     assert_eq!(storage(&format!("{SOURCE}, mode: cdc}}]")), by_key(&[]));
+
     assert_eq!(
         storage(&format!(
             "windows: [{{name: w, from: [a], to: u, by: [city], emit: both, {WINDOW}}}]\n\
@@ -139,6 +143,7 @@ fn a_query_reads_a_source_as_a_table_or_is_told_how() {
     assert_eq!(outcome("engine: nifi", ""), "");
     assert_eq!(outcome("mode: snapshot", ""), "");
     assert_eq!(outcome("mode: incremental, cursor: [id]", "key: [id]"), "");
+
     for (source, topic, advice) in [
         ("engine: nifi, mode: incremental, cursor: [at], overlap: 1m", "key: [id]", "never_deleted"),
         ("mode: incremental, cursor: [at, id], never_deleted: true", "", "`key`"),

@@ -55,6 +55,7 @@ impl Graph<'_> {
         if self.producers(topic).iter().filter(is_timed).count() < 2 {
             return None;
         }
+
         Some(Conflict::new(
             step,
             "from",
@@ -83,6 +84,7 @@ impl Graph<'_> {
             None if windows.from.len() > 1 && windows.join.is_none() => "it reads several topics".to_owned(),
             None => return None,
         };
+
         Some(Conflict::new(
             step,
             "dedupe.key",

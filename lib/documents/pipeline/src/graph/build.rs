@@ -71,6 +71,7 @@ impl Edges {
         for topic in pipeline.topics.keys() {
             edges.add_capture(pipeline, topic);
         }
+
         edges.visit_in_order(pipeline, &steps);
         edges
     }
@@ -117,6 +118,7 @@ impl Edges {
                 }
             }
         }
+
         self.blocked = waiting.into_keys().collect();
     }
 
@@ -144,6 +146,7 @@ impl Edges {
         if origin != topic {
             node.origin = origin;
         }
+
         if output.kind.demand() >= node.kind.demand() {
             node.kind = output.kind;
             node.storage = output.storage;

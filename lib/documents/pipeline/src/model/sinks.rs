@@ -297,6 +297,7 @@ impl Pipeline {
         let graph = self.graph();
         let is_of_query =
             |topic: &str| graph.writers(topic).iter().any(|step| matches!(step.kind, StepKind::Query(_)));
+
         match sink {
             Sink::Lake(lake) => {
                 let is_table =
@@ -322,6 +323,7 @@ impl Pipeline {
             let is_in_store_key = |name: &String| *name == store.pk || Some(name) == store.sk.as_ref();
             topics.retain(|topic| self.topics[*topic].key.iter().all(is_in_store_key));
         }
+
         topics
     }
 
@@ -359,6 +361,7 @@ impl Pipeline {
                 problems.push((format!("sinks[{index}].key"), reason));
             }
         }
+
         problems
     }
 

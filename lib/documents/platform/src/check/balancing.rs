@@ -37,6 +37,7 @@ impl Validator<'_> {
             }
             families.push(family);
         }
+
         for (n, vip) in network.extra_vips.iter().copied().enumerate() {
             let path = format!("network.extra_vips[{n}]");
             if !families.contains(&Family::from_address(vip)) {
@@ -45,6 +46,7 @@ impl Validator<'_> {
                 self.report(&path, format!("{vip} is a virtual address already"));
             }
         }
+
         let lists = [("vips", &network.vips), ("extra_vips", &network.extra_vips)];
         for (key, (n, vip)) in
             lists.iter().flat_map(|(key, vips)| vips.iter().copied().enumerate().map(move |vip| (key, vip)))
@@ -72,6 +74,7 @@ impl Validator<'_> {
             }
             return;
         };
+
         // With 31 or 32 bits there is no network or broadcast address (RFC 3021).
         let is_network_or_broadcast =
             vip == subnet.address() || (vip == subnet.last_address() && vip.is_ipv4());
@@ -98,12 +101,14 @@ impl Validator<'_> {
             (_, true) => self.report("network.vips", "missing: the balancers share no address"),
             _ => {}
         }
+
         if balancer_count > MAX_BALANCERS {
             self.report(
                 "hosts",
                 format!("{balancer_count} hosts have the role lb: at most {MAX_BALANCERS} are supported"),
             );
         }
+
         let Some(balancing) = &self.platform.load_balancing else {
             return self.report_with_hint(
                 "load_balancing",
@@ -111,6 +116,7 @@ impl Validator<'_> {
                 "add at least `load_balancing: {vrid: 51, interface: eth0}`",
             );
         };
+
         for (n, host) in self.indexed_balancers() {
             if host.interface.is_none() && balancing.interface.is_none() {
                 self.report_with_hint(
@@ -165,6 +171,7 @@ impl Validator<'_> {
         if ["network.api_port", "load_balancing.port"].iter().any(|path| self.problems.any_under(path)) {
             return;
         }
+
         let api_port = self.platform.network.api_port;
         let balanced_port = self.platform.balanced_port();
         let mut is_colocated = false;
@@ -181,6 +188,7 @@ impl Validator<'_> {
                 );
             }
         }
+
         let health_port = balancing.health_port;
         if health_port == balanced_port || (is_colocated && health_port == api_port) {
             self.report(

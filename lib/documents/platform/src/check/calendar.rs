@@ -28,6 +28,7 @@ pub(super) fn is_event(text: &str) -> bool {
     if matches!(words[..], [word] if SHORTHANDS.contains(&word.to_lowercase().as_str())) {
         return true;
     }
+
     let mut words = words.into_iter().peekable();
     words.next_if(|word| is_weekdays(&word.to_lowercase()));
     words.next_if(|word| word.contains(['-', '~']) && is_numeric(word, "-~"));
@@ -52,6 +53,7 @@ pub fn longest_interval(event: &str) -> Duration {
         };
         hours = hours.max(of_word);
     }
+
     Duration::from_hours(hours)
 }
 

@@ -27,6 +27,7 @@ impl Validator<'_> {
             }
             self.check_server_values(&path, addon);
         }
+
         match entry.name {
             "metallb" => self.check_address_pool(&format!("{path}.values.addresses"), addon),
             "cert-manager" => self.check_issuer(&path, addon),
@@ -104,6 +105,7 @@ impl Validator<'_> {
                 hint,
             );
         }
+
         let login = self.platform.logins.get("elasticsearch");
         if login.is_none_or(|login| login.password.is_none() || login.ca_file.is_none()) {
             self.report(path, "it needs logins.elasticsearch, with user, password and ca_file");
@@ -121,6 +123,7 @@ impl Validator<'_> {
             addon.values.get("addresses").and_then(Value::as_array).filter(|ranges| !ranges.is_empty());
         let hosts = self.platform.hosts.iter().flat_map(crate::Host::addresses);
         let taken: Vec<_> = hosts.chain(self.platform.all_vips()).collect();
+
         for range in ranges.map_or(&[Value::Null][..], Vec::as_slice) {
             match range.as_str().and_then(|range| addresses_within(range, &taken)).as_deref() {
                 None => {
@@ -144,6 +147,7 @@ fn addresses_within(range: &str, addresses: &[IpAddr]) -> Option<Vec<IpAddr>> {
     };
     let first: IpAddr = first.trim().parse().ok()?;
     let last: IpAddr = last.trim().parse().ok()?;
+
     if first <= last && first.is_ipv4() == last.is_ipv4() {
         Some(addresses.filter(|address| (first..=last).contains(address)).collect())
     } else {

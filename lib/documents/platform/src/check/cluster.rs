@@ -32,6 +32,7 @@ impl Validator<'_> {
         if cluster.cni.is_some() && cluster.other_cni.is_some() {
             self.report_with_hint("cluster.other_cni", "cluster.cni installs Calico", "remove one of them");
         }
+
         if let Some(name) = cluster.other_cni.as_ref().and_then(|cni| cni.addon.as_ref())
             && !self.platform.addons.iter().any(|addon| addon.name == *name && !addon.remove)
         {
@@ -41,6 +42,7 @@ impl Validator<'_> {
                 "add its manifest or chart there",
             );
         }
+
         if !cluster.kube_proxy && cluster.cni.as_ref().is_some_and(|cni| cni.manifest.is_none()) {
             self.report_with_hint(
                 "cluster.kube_proxy",
@@ -141,6 +143,7 @@ impl Validator<'_> {
         let platform = self.platform;
         let has_backups = platform.cluster.backup.schedule != "off";
         let has_one_copy = platform.control_planes().count() == 1 && platform.offsite().is_none();
+
         if has_backups && has_one_copy && !platform.accepts(OFFSITE) {
             self.report_with_hint(
                 OFFSITE,

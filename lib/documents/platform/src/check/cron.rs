@@ -28,6 +28,7 @@ fn is_range(item: &str, bounds: &RangeInclusive<usize>, names: &str) -> bool {
             .or(word.parse().ok())
             .filter(|number| bounds.contains(number))
     };
+
     let (range, step) = item.split_once('/').unwrap_or((item, "1"));
     let (first, last) = range.split_once('-').unwrap_or((range, range));
     step.parse::<usize>().is_ok_and(|step| step > 0)

@@ -23,6 +23,7 @@ pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
     validator.check_groups_have_nodes();
     validator.check_schedules();
     validator.check_flag_effects();
+
     validator.check_certificates_are_used();
     validator.check_limits_of_ports();
     for (index, addon) in platform.addons.iter().enumerate().filter(|(_, addon)| addon.is_chart()) {
@@ -40,6 +41,7 @@ pub(crate) fn find(platform: &Platform, tree: &Node) -> Vec<Problem> {
         let acceptance = format!("to keep it, add {} to `accept`", name_of(platform, &danger.path));
         danger.hint = Some(danger.hint.take().map_or_default(|hint| hint + "; ") + &acceptance);
     }
+
     dangers.extend(open_kafka(platform, tree));
     dangers
 }
@@ -76,14 +78,17 @@ impl Validator<'_> {
         let addons = &self.platform.addons;
         let workers = self.platform.untainted_worker_count();
         let has_local_path = self.platform.built_in_addon("local-path").is_some();
+
         for (index, addon) in addons.iter().enumerate() {
             if !addon.catalog_entry().is_some_and(|entry| matches!(entry.source, Source::Operator(_))) {
                 continue;
             }
+
             let path = format!("addons[{index}]");
             let name = &addon.name;
             let replicas = addon.replicas();
             let class = addon.values.get("storage_class");
+
             if usize::from(replicas) > workers {
                 let is_local = class.map_or(has_local_path, |class| class == "local-path");
                 let effect = if is_local {
@@ -108,6 +113,7 @@ impl Validator<'_> {
         if self.platform.firewall.is_some() {
             return;
         }
+
         let listeners = self.platform.load_balancing.iter().flat_map(|balancing| &balancing.listeners);
         for (index, listener) in listeners.enumerate().filter(|(_, listener)| !listener.allow.is_empty()) {
             self.report_with_hint(
@@ -125,6 +131,7 @@ impl Validator<'_> {
             let hint = "add {name: traefik} to addons, or give it to your own ingress controller";
             self.report_with_hint("tls", "no add-on presents this certificate", hint);
         }
+
         if platform.built_in_addon("metrics-server").is_some()
             && platform.cluster.kubelet_certificates.is_none()
         {

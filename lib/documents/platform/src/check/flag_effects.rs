@@ -119,6 +119,7 @@ impl Validator<'_> {
             );
             self.check_effects("scheduler", &cluster.scheduler.flags, WITH_SEVERAL_CONTROL_PLANES);
         }
+
         self.check_effects("etcd", &cluster.etcd.flags, ETCD);
         self.check_effects("kubelet", &cluster.kubelet.flags, KUBELET);
         for (index, group) in cluster.node_groups.iter().enumerate() {
@@ -143,6 +144,7 @@ impl Validator<'_> {
         let names_file = |name: &str| {
             ["file", "config", "certificate", "authority", "key"].iter().any(|end| name.ends_with(end))
         };
+
         for (name, value) in cluster.api_server.flags.iter().filter(|(name, _)| names_file(name)) {
             let path = Path::new(value);
             let is_missing = match path.strip_prefix(ApiServer::FILES_DIR) {
@@ -152,6 +154,7 @@ impl Validator<'_> {
                     cluster.kubeadm.extra.is_empty() && !MOUNTED.iter().any(|dir| path.starts_with(dir))
                 }
             };
+
             if is_missing && !value.is_empty() {
                 self.report_with_hint(
                     format!("cluster.api_server.flags.{name}"),

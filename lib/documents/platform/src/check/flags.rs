@@ -19,6 +19,7 @@ impl Validator<'_> {
             ("node-cidr-mask-size-ipv4", "network.node_mask"),
             ("node-cidr-mask-size-ipv6", "network.node_mask6"),
         ];
+
         self.check_managed("controller_manager", &cluster.controller_manager.flags, &controller_manager);
         let etcd = [
             ("name", "hosts[].name"),
@@ -27,11 +28,13 @@ impl Validator<'_> {
             ("advertise-client-urls", "hosts[].ip"),
         ];
         self.check_managed("etcd", &cluster.etcd.flags, &etcd);
+
         let has_external_etcd =
             self.platform.with_role(Role::Etcd).any(|host| !host.has_role(Role::ControlPlane));
         if has_external_etcd && !cluster.etcd.flags.is_empty() {
             self.report("cluster.etcd.flags", "etcd has its own hosts, where kubeadm does not configure it");
         }
+
         self.check_managed("kubelet", &cluster.kubelet.flags, &[("max-pods", "cluster.max_pods")]);
         self.check_kubelet_flags("kubelet", &cluster.kubelet.flags);
         for (index, group) in cluster.node_groups.iter().enumerate() {
@@ -47,6 +50,7 @@ impl Validator<'_> {
             ("fail-swap-on", "cluster.swap"),
         ];
         self.check_managed(section, flags, &managed);
+
         if self.platform.cluster.kubelet_certificates.is_some() {
             let own_certificate = ["tls-cert-file", "rotate-server-certificates"];
             self.check_managed(
@@ -55,6 +59,7 @@ impl Validator<'_> {
                 &own_certificate.map(|flag| (flag, "cluster.kubelet_certificates")),
             );
         }
+
         // kubeadm writes these flags unquoted into one variable, which systemd splits into words.
         let breaks_word = |c: char| c.is_whitespace() || matches!(c, '"' | '\'' | '\\');
         for (name, _) in flags.iter().filter(|(_, value)| value.contains(breaks_word)) {
@@ -81,6 +86,7 @@ impl Validator<'_> {
                 ("audit-log-maxsize", "cluster.audit.max_size_mb"),
             ]);
         }
+
         let names = cluster.api_server.flags.keys().map(String::as_str);
         if cluster.oidc.is_some() {
             // The API server refuses --authentication-config together with any --oidc flag.
@@ -91,6 +97,7 @@ impl Validator<'_> {
             let encryption_flags = names.filter(|name| name.starts_with("encryption-provider-config"));
             managed.extend(encryption_flags.map(|name| (name, "cluster.encryption")));
         }
+
         if cluster.pod_security.is_some() {
             managed.push(("admission-control-config-file", "cluster.pod_security"));
             if cluster.api_server.files.contains_key(ApiServer::POD_SECURITY_FILE) {
@@ -101,6 +108,7 @@ impl Validator<'_> {
         if cluster.kubelet_certificates == Some(crate::KubeletCertificates::Verified) {
             managed.push(("kubelet-certificate-authority", "cluster.kubelet_certificates"));
         }
+
         self.check_managed("api_server", &cluster.api_server.flags, &managed);
         let node_ports = cluster.api_server.flags.get("service-node-port-range");
         if node_ports.is_some_and(|range| parse_port_range(range).is_none()) {

@@ -19,12 +19,14 @@ impl Validator<'_> {
                 None => drop(indexes_by_name.insert(&host.name, n)),
             }
         }
+
         let hosts = &self.platform.hosts;
         for (n, uuid) in hosts.iter().enumerate().filter_map(|(n, host)| Some((n, host.uuid.as_ref()?))) {
             if let Some(first) = hosts[..n].iter().find(|other| other.has_uuid(uuid)) {
                 self.report(format!("hosts[{n}].uuid"), format!("{} is the same machine", first.name));
             }
         }
+
         let mut paths_by_address: HashMap<IpAddr, String> = HashMap::new();
         for (address, path) in self.addresses() {
             match paths_by_address.get(&address) {

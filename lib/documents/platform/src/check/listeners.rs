@@ -14,12 +14,14 @@ impl Validator<'_> {
             if !listener.name.is_empty() && earlier.iter().any(|other| other.name == listener.name) {
                 self.report(format!("{path}.name"), format!("another listener is named {}", listener.name));
             }
+
             // Port 0 stands for an invalid port, which is already reported.
             if listener.port != 0
                 && let Some(user) = self.port_user(balancing, earlier, listener.port)
             {
                 self.report(format!("{path}.port"), format!("port {} is used by {user}", listener.port));
             }
+
             self.check_node_port(&format!("{path}.node_port"), listener.node_port);
             if let Some(port) = listener.health_check_node_port {
                 let path = format!("{path}.health_check_node_port");
@@ -41,6 +43,7 @@ impl Validator<'_> {
         if !has_listeners {
             return;
         }
+
         if self.platform.balancers().next().is_none() {
             self.report("load_balancing.listeners", "no host has the role lb");
         } else if self.platform.with_role(Role::Worker).next().is_none() {
@@ -74,10 +77,12 @@ impl Validator<'_> {
         if port == balancing.health_port {
             return Some("haproxy's health endpoint".to_owned());
         }
+
         let is_node_port = balancing
             .listeners
             .iter()
             .any(|listener| listener.node_port == port || listener.health_check_node_port == Some(port));
+
         self.platform.balancers().find_map(|host| {
             let is_control_plane = host.has_role(Role::ControlPlane);
             let program = match self.program_on(host, port) {
@@ -98,6 +103,7 @@ impl Validator<'_> {
         if port == host.ssh.port {
             return Some("sshd");
         }
+
         match port {
             2379..=2381 if is_control_plane || host.has_role(Role::Etcd) => Some("etcd"),
             10257 if is_control_plane => Some("the controller manager"),

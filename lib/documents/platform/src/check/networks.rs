@@ -42,6 +42,7 @@ impl Validator<'_> {
                 _ => {}
             }
         }
+
         if pod_cidr.is_none() && pod_cidr6.is_none() && service_cidr.is_none() && service_cidr6.is_none() {
             self.report("network.pod_cidr", "missing: the network of the pods, or network.pod_cidr6");
             self.report(
@@ -64,6 +65,7 @@ pub fn list_networks(platform: &Platform) -> Vec<(String, Cidr)> {
         ("service_cidr", network.service_cidr),
         ("service_cidr6", network.service_cidr6),
     ];
+
     let mut networks = with_paths("node_cidrs", &network.node_cidrs);
     networks.extend(with_paths("bmc_cidrs", &network.bmc_cidrs));
     networks

@@ -15,6 +15,7 @@ impl Validator<'_> {
         self.check_monitoring();
         self.check_mail();
         self.check_logging();
+
         let has_keys = self.platform.logins.get("backup").is_some_and(|login| login.password.is_some());
         if self.platform.offsite().is_some_and(|offsite| offsite.url.starts_with("s3://")) && !has_keys {
             self.report(
@@ -27,12 +28,14 @@ impl Validator<'_> {
                 self.report(format!("cluster.backup.offsite.node_logins.{host}"), "no host has this name");
             }
         }
+
         if self.platform.logins.get("mail").is_some_and(|login| login.token.is_some()) {
             self.report("logins.mail", "expected a user and a password, not a token");
         }
         if self.platform.logins.get("kafka").is_some_and(|login| login.password.is_none()) {
             self.report("logins.kafka", "expected a user and a password for SCRAM");
         }
+
         let mut names = BTreeSet::new();
         for (index, addon) in self.platform.addons.iter().enumerate() {
             if !names.insert(&addon.name) {
@@ -48,6 +51,7 @@ impl Validator<'_> {
                 self.report(format!("addons[{index}]"), problem);
             }
         }
+
         if self.platform.image_updates.is_some() && self.platform.endpoints.charts.is_none() {
             self.report(
                 "image_updates",
@@ -80,6 +84,7 @@ impl Validator<'_> {
         if platform.endpoints.zabbix != platform.monitor_endpoint() {
             self.report_with_hint("endpoints.zabbix", &message, hint);
         }
+
         let own_token = platform.operator_file_suffix(OperatorFile::ApiToken);
         if platform
             .logins
@@ -137,6 +142,7 @@ impl Validator<'_> {
                 "add `shipper`, with a user that may only create documents",
             );
         }
+
         if logging.audit && self.platform.cluster.audit.is_none() {
             self.report_with_hint("logging.audit", "there is no audit log", "write `audit: {}` in cluster");
         }
@@ -209,6 +215,7 @@ mod tests {
         ] {
             assert!(found.iter().any(|message| message.contains(expected)), "{expected}: {found:?}");
         }
+
         assert_eq!(found.len(), 6);
     }
 
@@ -234,6 +241,7 @@ mod tests {
             let found = messages(&format!("addons: [{{name: a, {addon}}}]\n"));
             assert!(found.len() == 1 && found[0].contains(expected), "{addon}: {found:?}");
         }
+
         let valid = "addons: [{name: a, manifest: m.yaml}, {name: b, chart: ./c, namespace: n}, {name: c, remove: true}]\n";
         assert!(messages(valid).is_empty());
     }

@@ -14,6 +14,7 @@ impl Validator<'_> {
             let Some(&host_minor) = version_numbers(host_version).get(1) else { continue };
             let path = format!("hosts[{n}].kubernetes");
             let max_skew = if host.has_role(Role::ControlPlane) { 1 } else { 3 };
+
             if is_newer(host_version, &cluster.kubernetes) {
                 let message = format!("{host_version} is newer than the cluster's {}", cluster.kubernetes);
                 self.report_with_hint(

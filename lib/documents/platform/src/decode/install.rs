@@ -13,6 +13,7 @@ pub(super) fn decode_host_image(field: &Field) -> Option<HostImage> {
                 .bytes()
                 .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"+-.".contains(&byte))
     };
+
     let is_server = |name: &str| rules::is_domain(name) || name.parse::<std::net::IpAddr>().is_ok();
     let mut keys = field.mapping()?;
     let image = HostImage {
@@ -71,6 +72,7 @@ pub(super) fn decode_install(field: &Field) -> Option<Install> {
             .map(str::to_owned),
         vlan: keys.optional("vlan", |f| f.integer(1..=4094)),
     };
+
     keys.finish();
     let listed_macs = field.value().to_json()["macs"].as_array().map(Vec::len);
     if install.disks.len() > 2 {

@@ -33,6 +33,7 @@ fn decode_labels(field: &Field) -> Option<BTreeMap<String, String>> {
             text => labels.extend(text.map(|text| (key.to_owned(), text))),
         }
     }
+
     Some(labels)
 }
 
@@ -47,6 +48,7 @@ fn decode_taint(field: &Field) -> Option<Taint> {
             "expected KEY=VALUE:EFFECT or KEY:EFFECT, with NoSchedule, PreferNoSchedule or NoExecute",
         );
     }
+
     if !is_valid {
         return None;
     }

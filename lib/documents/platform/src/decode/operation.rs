@@ -87,6 +87,7 @@ pub(super) fn decode_registry_mirrors(field: &Field) -> Option<BTreeMap<String, 
             mirrors.insert(registry.to_owned(), urls);
         }
     }
+
     Some(mirrors)
 }
 
@@ -158,6 +159,7 @@ pub(super) fn port_range(field: &Field) -> Option<PortRange> {
     if port.is_none() {
         field.report("expected a port and its protocol, such as 8472/udp or 4240/tcp, or a range such as 6800-7300/tcp");
     }
+
     port
 }
 
@@ -223,6 +225,7 @@ fn is_label_selector(text: &str) -> bool {
             None => is_key(requirement.trim_prefix('!')),
         }
     };
+
     let mut is_in_set = false;
     let is_separator = |c: char| {
         is_in_set = c == '(' || (is_in_set && c != ')');

@@ -23,6 +23,7 @@ fn decode_open_port(field: &Field) -> Option<OpenPort> {
         field.report_with_hint("expected a mapping", format!("write {{port: {example}}}"));
         return None;
     }
+
     let mut keys = field.mapping()?;
     let port = keys.required("port", port_range);
     let allow = keys.optional_or("allow", Vec::new(), decode_allowed_networks);

@@ -53,6 +53,7 @@ pub(super) fn decode_logins(field: &Field) -> Option<Logins> {
         };
         logins.extend(login.map(|login| (name.to_owned(), login)));
     }
+
     keys.finish();
     Some(logins)
 }
@@ -81,6 +82,7 @@ pub(super) fn decode_registries(field: &Field) -> Option<Logins> {
             registries.insert(registry.to_owned(), login);
         }
     }
+
     Some(registries)
 }
 
@@ -97,6 +99,7 @@ fn decode_login(field: &Field) -> Option<Login> {
         token: keys.optional("token", rules::secret_reference),
         ca_file: keys.optional("ca_file", ca_path),
     };
+
     keys.finish();
     // An invalid value has been reported, and still counts as given.
     let given = field.value().to_json();
@@ -108,6 +111,7 @@ fn decode_login(field: &Field) -> Option<Login> {
     } else if has_user && !has_password && !has_token {
         field.report("a user needs a password");
     }
+
     Some(login)
 }
 
@@ -160,6 +164,7 @@ fn decode_notify(field: &Field) -> Option<Notify> {
             Some(heartbeat)
         }),
     };
+
     keys.finish();
     check_webhook(field, notify.webhook_format);
     for (index, route) in notify.routes.iter().enumerate() {
@@ -169,6 +174,7 @@ fn decode_notify(field: &Field) -> Option<Notify> {
             field.report(format!("the route {} sends mail, which needs the key mail", route.name));
         }
     }
+
     if ["mail", "webhook"].iter().all(|key| field.value().to_json()[key].is_null()) {
         field.report("expected mail, webhook or both");
     }
@@ -206,6 +212,7 @@ fn decode_route(field: &Field) -> Option<Route> {
         webhook_format: keys.optional("webhook_format", decode_webhook_format),
         routing_key: keys.optional("routing_key", rules::secret_reference),
     };
+
     keys.finish();
     check_webhook(field, route.webhook_format);
     if route.to.is_empty() && route.webhook.is_none() {
@@ -222,6 +229,7 @@ fn decode_mail(field: &Field) -> Option<Mail> {
         }
         f.list(mail_address)
     };
+
     let server = keys.optional("server", |f| rules::authority(f, false));
     let security =
         keys.optional_or("security", defaults::mail_security(), |f| word(f, &["starttls", "tls", "none"]));
@@ -273,6 +281,7 @@ pub(super) fn decode_addon(field: &Field) -> Addon {
         field.report_with_hint("expected a mapping", "write an add-on's name as {name: NAME}");
         return Addon::default();
     }
+
     let Some(mut keys) = field.mapping() else { return Addon::default() };
     let addon = Addon {
         name: keys.required("name", addon_name).unwrap_or_default(),

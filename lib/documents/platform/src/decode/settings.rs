@@ -46,6 +46,7 @@ fn decode_files(field: &Field) -> Option<BTreeMap<String, String>> {
             value.report_with_hint("expected the file's text", hint);
         }
     }
+
     Some(files)
 }
 
@@ -84,6 +85,7 @@ fn decode_flags(field: &Field) -> Option<Flags> {
             flags.insert(name.to_owned(), text);
         }
     }
+
     Some(flags)
 }
 
@@ -120,6 +122,7 @@ pub(super) fn image_repository(field: &Field) -> Option<String> {
             && segment.ends_with(is_alphanumeric)
             && segment.chars().all(|c| is_alphanumeric(c) || matches!(c, '.' | '_' | '-'))
     };
+
     let is_valid = segments
         .next()
         .is_some_and(|host| rules::is_authority(&host.to_ascii_lowercase(), true) || is_path_segment(host))
@@ -130,6 +133,7 @@ pub(super) fn image_repository(field: &Field) -> Option<String> {
              final slash",
         );
     }
+
     if is_valid { Some(repository) } else { None }
 }
 
@@ -140,6 +144,7 @@ pub(super) fn decode_audit(field: &Field) -> Option<Audit> {
         ("request", AuditLevel::Request),
         ("request-response", AuditLevel::RequestResponse),
     ];
+
     let policy = keys.optional("policy", decode_audit_policy);
     let level = keys.optional("level", |f| {
         if policy.is_some() {
@@ -166,6 +171,7 @@ fn audit_log_path(field: &Field) -> Option<String> {
     if matches!(field.value(), Value::Text(text) if text == "-") {
         return Some("-".to_owned());
     }
+
     let path = rules::path(field)?;
     let segments: Vec<&str> = path.split('/').skip(1).collect();
     let is_valid = segments.len() >= 2
@@ -177,6 +183,7 @@ fn audit_log_path(field: &Field) -> Option<String> {
             format!("use a path such as {}", defaults::audit_log_path()),
         );
     }
+
     if is_valid { Some(path) } else { None }
 }
 
@@ -212,6 +219,7 @@ fn check_audit_rule(field: &Field) -> Option<()> {
     for key in ["users", "userGroups", "verbs"] {
         keys.optional(key, texts);
     }
+
     keys.optional("omitStages", check_audit_stages);
     keys.optional("omitManagedFields", Field::boolean);
     let namespaces = keys.optional_or("namespaces", Vec::new(), texts);
@@ -221,6 +229,7 @@ fn check_audit_rule(field: &Field) -> Option<()> {
     if selects_resources && !urls.is_empty() {
         field.report("a rule has either nonResourceURLs, or resources and namespaces");
     }
+
     keys.finish();
     Some(())
 }
@@ -235,10 +244,12 @@ fn check_audit_resources(field: &Field) -> Option<()> {
         }
         Some(())
     });
+
     let resources = keys.optional_or("resources", Vec::new(), texts);
     if !keys.optional_or("resourceNames", Vec::new(), texts).is_empty() && resources.is_empty() {
         field.report("resourceNames needs at least one entry in resources");
     }
+
     keys.finish();
     Some(())
 }
@@ -267,6 +278,7 @@ pub(super) fn decode_oidc(field: &Field) -> Option<Oidc> {
         signing_algorithms: keys
             .optional_or("signing_algorithms", Vec::new(), |f| f.list(|f| f.one_of(&algorithms))),
     };
+
     keys.finish();
 
     // Without a prefix, a group named system:masters at the provider would administer the cluster.
@@ -300,6 +312,7 @@ fn pem_certificates(field: &Field) -> Option<String> {
             "write `ca: |` and below it the indented lines of the CA's file",
         );
     }
+
     if is_valid { Some(pem) } else { None }
 }
 
@@ -335,6 +348,7 @@ pub(super) fn decode_backup(field: &Field) -> Option<Backup> {
         schedule: keys.optional_or("schedule", defaults::backup_schedule(), calendar_event),
         offsite: super::decode_protection(&mut keys, "offsite", None, decode_offsite),
     };
+
     keys.finish();
     if backup.offsite.is_some() && backup.schedule == "off" {
         field.report("offsite copies the backups of the timer, whose schedule is off");
@@ -352,6 +366,7 @@ fn decode_offsite(field: &Field) -> Option<Offsite> {
             checked_text(f, is_bucket, "s3://BUCKET/PREFIX or an absolute path")
         }
     };
+
     let offsite = Offsite {
         url: keys.required("url", url).unwrap_or_default(),
         endpoint: keys.optional("endpoint", rules::url),
@@ -364,6 +379,7 @@ fn decode_offsite(field: &Field) -> Option<Offsite> {
         ),
         keep: keys.optional_or("keep", defaults::offsite_keep(), |f| f.integer(1..=10000)),
     };
+
     keys.finish();
     if offsite.endpoint.is_some() && offsite.url.starts_with('/') {
         field.report("endpoint is for a url that starts with s3://");

@@ -80,6 +80,7 @@ impl Selector {
         } else {
             format!("{key}={pattern} matches no host")
         };
+
         let candidates = hosts.iter().filter(|host| !is_exclusion || self.matches(host));
         let nearest = candidates.filter_map(|host| nearest_term(host, key, pattern)).min();
         let hint = match &nearest {
@@ -91,6 +92,7 @@ impl Selector {
             }
             _ => format!("correct the term, or remove it; {}", list(values)),
         };
+
         let risk = if !is_exclusion || key == "role" {
             Risk::None
         } else {
@@ -134,6 +136,7 @@ fn nearest_term(host: &HostEntry, key: &str, pattern: &str) -> Option<(Resemblan
             }
         }
     }
+
     found.into_iter().min()
 }
 
@@ -142,6 +145,7 @@ fn compare(pattern: &str, value: &str) -> Option<Resemblance> {
     if wildcard::matches(pattern, value) || has_domain {
         return Some(Resemblance::Equivalent);
     }
+
     let text = pattern.trim_matches('*');
     let letters = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
     let number = |text: &str| text.replace(|c: char| !c.is_ascii_digit(), "").parse::<u64>().ok();
@@ -149,6 +153,7 @@ fn compare(pattern: &str, value: &str) -> Option<Resemblance> {
     if is_close && value.len() > 3 && letters(text) != letters(value) && number(text) == number(value) {
         return Some(Resemblance::Misspelt);
     }
+
     // `worker-02` for `w2`
     let is_spelt_out =
         text.get(..1) == value.get(..1) && number(text).is_some() && number(text) == number(value);
@@ -172,6 +177,7 @@ mod tests {
         let terms = unmatched("name=w1 || name=db7 || !(rack=7 || !zone=north)");
         let found: Vec<_> =
             terms.iter().map(|term| (term.message.as_str(), term.risk != Risk::None)).collect();
+
         assert_eq!(
             found,
             [
@@ -202,6 +208,7 @@ mod tests {
         ] {
             assert!(unmatched(&format!("role=worker && {term}"))[0].risk >= Risk::SimilarHost, "{term}");
         }
+
         for term in ["name!=storage", "gpu!=true", "gpu!=*", "name!=LB1"] {
             assert_eq!(unmatched(&format!("role=worker && {term}"))[0].risk, Risk::Exclusion, "{term}");
         }

@@ -47,6 +47,7 @@ impl Pattern {
                 _ => components.push(unescape(component)),
             }
         }
+
         // `logs/**` matches the content, not the directory. Matching one level covers all below it.
         if let Some(last) = components.last_mut().filter(|last| *last == "**") {
             last.pop();
@@ -68,13 +69,16 @@ impl Pattern {
                 }
                 next_states.extend(Syntax::Glob.matches(&self.components[index], name).then_some(index + 1));
             }
+
             if next_states.contains(&self.components.len()) {
                 return (true, true);
             }
+
             next_states.sort_unstable();
             next_states.dedup();
             states = next_states;
         }
+
         (false, !states.is_empty())
     }
 }

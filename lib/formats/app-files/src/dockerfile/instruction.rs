@@ -28,6 +28,7 @@ pub(crate) fn split(text: &str, escape: char) -> Vec<Instruction> {
             joined += start;
             line = lines.find(is_code).map_or("", |(_, line)| line);
         }
+
         let mut instruction = Instruction::new(number, &(joined + line), escape);
         if ["RUN", "COPY", "ADD", "ONBUILD"].contains(&instruction.keyword.as_str()) {
             for delimiter in words::split(&instruction.text, escape).into_iter().filter_map(heredoc_delimiter)
@@ -38,6 +39,7 @@ pub(crate) fn split(text: &str, escape: char) -> Vec<Instruction> {
         }
         instructions.push(instruction);
     }
+
     instructions
 }
 
@@ -65,6 +67,7 @@ impl Instruction {
             flags.push((name.to_owned(), value.to_owned()));
             text = rest;
         }
+
         Self {
             line,
             keyword: keyword.to_uppercase(),

@@ -100,6 +100,7 @@ impl Dockerfile {
                 (keyword, None) => return Err(instruction.error(format!("{keyword} before the first FROM"))),
             }
         }
+
         if file.stages.is_empty() { Err(Error { line: 1, reason: "no FROM".to_owned() }) } else { Ok(file) }
     }
 

@@ -55,6 +55,7 @@ impl Expander<'_> {
                 (Some(c), _) => word.push(c),
             }
         }
+
         Err("a value is longer than 1 MiB, or nested too deeply".to_owned())
     }
 
@@ -66,6 +67,7 @@ impl Expander<'_> {
         if name.is_empty() && !is_braced {
             return Ok("$".to_owned());
         }
+
         let mut value = self.variables.get(&name);
         if !is_braced || self.chars.next_if_eq(&'}').is_some() {
             return Ok(value.cloned().unwrap_or_default());
@@ -73,6 +75,7 @@ impl Expander<'_> {
         if self.chars.next_if_eq(&':').is_some() {
             value = value.filter(|value| !value.is_empty());
         }
+
         let operator = self.chars.next().unwrap_or('}');
         let word = self.read_until(Some('}'), depth)?;
         match (operator, value) {

@@ -39,6 +39,7 @@ impl<'a> Archive<'a> {
             let name = String::from_utf8_lossy(record.file_path().as_ref()).into_owned();
             entries.insert(name, (record.compression_method(), data));
         }
+
         Ok(Self { entries })
     }
 
@@ -61,6 +62,7 @@ impl<'a> Archive<'a> {
         if method == CompressionMethod::STORE {
             return Ok(Some(Cow::Borrowed(data)));
         }
+
         let mut content = Vec::new();
         let unpacked = DeflateDecoder::new(data).take(MAX_ENTRY_BYTES + 1).read_to_end(&mut content);
         match unpacked {

@@ -41,6 +41,7 @@ fn parse(bytes: &[u8]) -> Option<Class> {
     let mut texts = BTreeMap::new();
     let mut name_indexes = BTreeMap::new();
     let mut index = 1;
+
     while index < count {
         let tag = *rest.split_off_first()?;
         match tag {
@@ -55,12 +56,14 @@ fn parse(bytes: &[u8]) -> Option<Class> {
             5 | 6 => *rest = rest.get(8..)?,
             _ => return None,
         }
+
         // A long or a double takes two entries.
         index += if matches!(tag, 5 | 6) { 2 } else { 1 };
     }
 
     let name_at =
         |index: u32| Some(String::from_utf8_lossy(texts.get(name_indexes.get(&index)?)?).into_owned());
+
     // The name of an array type starts with a bracket.
     let references = name_indexes.keys().copied().filter_map(name_at).filter(|name| !name.starts_with('['));
 

@@ -30,6 +30,7 @@ impl Settings {
         let mut settings = Self { environment: environment.clone(), ..Self::default() };
         let documents = read_documents(&read, "application", &mut settings.unreadable_files);
         settings.add(&documents, None);
+
         let profiles = settings.get("spring.profiles.active").unwrap_or_else(|| "default".to_owned());
         for profile in profiles.split(',').map(str::trim) {
             settings.add(&documents, Some(profile));
@@ -113,6 +114,7 @@ impl Settings {
         if *count > MAX_PLACEHOLDERS {
             return None;
         }
+
         let mut depth = 1;
         let end = rest.find(|character| {
             depth += i32::from(character == '{') - i32::from(character == '}');
@@ -147,6 +149,7 @@ fn read_documents(
             }
         }
     }
+
     documents
 }
 

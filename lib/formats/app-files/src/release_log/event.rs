@@ -109,6 +109,7 @@ impl Event {
         if time != UNKNOWN_TIME && values::time::parse_system_time(time).is_none() {
             return Err("expected a time such as 2026-01-31T12:00:00Z");
         }
+
         let action = ACTION_WORDS.iter().find(|(_, word)| *word == action).ok_or("unknown action")?.0;
         let (name, digest) =
             reference.split_once('@').map_or((reference, None), |(name, digest)| (name, Some(digest)));
@@ -119,6 +120,7 @@ impl Event {
         if image.is_empty() || tag.or(digest).is_none() || tag == Some("") || digest == Some("") {
             return Err("expected an image with a tag or a digest");
         }
+
         let release = Release { tag: tag.map(str::to_owned), digest: digest.map(str::to_owned) };
         let time = if time == UNKNOWN_TIME { None } else { Some(time.to_owned()) };
         Ok((Self { time, action, image: image.to_owned(), release }, note))

@@ -66,6 +66,7 @@ impl Log {
             if line.is_empty() || line == HEADER || line.starts_with(END_OF_IMAGE) {
                 continue;
             }
+
             if line.starts_with('#') {
                 log.comments.push(line.to_owned());
             } else if let Some(version) = line.strip_prefix("version") {
@@ -84,6 +85,7 @@ impl Log {
                 log.events.entry(event.image.clone()).or_default().push(event);
             }
         }
+
         Ok(log)
     }
 
@@ -126,6 +128,7 @@ impl fmt::Display for Log {
         for comment in &self.comments {
             writeln!(f, "{comment}")?;
         }
+
         writeln!(f, "version {VERSION}")?;
         for (image, events) in &self.events {
             writeln!(f)?;
@@ -137,6 +140,7 @@ impl fmt::Display for Log {
             }
             writeln!(f, "{END_OF_IMAGE}{image}")?;
         }
+
         Ok(())
     }
 }
@@ -163,6 +167,7 @@ mod tests {
         let error = |line: &str| Log::parse(&format!("{TEXT}{line}")).unwrap_err();
         assert!(matches!(error("version 2"), Error::Version(2)));
         assert!(matches!(error("<<<<<<< HEAD"), Error::Conflict(5)));
+
         for line in [
             "today withdrawn a:1",
             "unknown withdraw a:1",

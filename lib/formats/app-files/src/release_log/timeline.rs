@@ -79,6 +79,7 @@ impl Timeline {
         for event in &events {
             timeline.apply(event.action, &event.release);
         }
+
         timeline
     }
 
@@ -188,6 +189,7 @@ impl Timeline {
             if release.digest.is_some() {
                 standing[position] = release;
             }
+
             // A whole version goes, unless its tag moves or an earlier build of it stays.
             let to_name = |left: &Release| {
                 let is_one_build =
@@ -196,6 +198,7 @@ impl Timeline {
             };
             returns.push(Return { index, left: later.into_iter().map(to_name).collect() });
         }
+
         (standing, returns)
     }
 

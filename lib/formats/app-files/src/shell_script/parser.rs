@@ -59,6 +59,7 @@ impl Parser {
         let pending_heredocs = Vec::new();
         let functions = Vec::new();
         let substitutions = Vec::new();
+
         Self {
             source_chars,
             position: 0,
@@ -146,6 +147,7 @@ impl Parser {
                 Some(_) => break,
             }
         }
+
         if let Some(operator) = OPERATORS.iter().find(|operator| self.starts_with(operator)) {
             self.position += operator.len();
             return Ok(Token::Operator(operator));
@@ -206,6 +208,7 @@ impl Parser {
                 }
             }
         }
+
         Ok(Token::Word(word, is_quoted))
     }
 
@@ -263,6 +266,7 @@ impl Parser {
                     None => return Err(format!("the backquote of line {line} has no end")),
                 }
             }
+
             let mut subparser = self.subparser(&command_text, line)?;
             let mut pipelines = Vec::new();
             let parse_result = subparser.parse_list(&[], &mut pipelines);
@@ -287,6 +291,7 @@ impl Parser {
             word.push('$');
             return Ok(());
         }
+
         word.push(UNKNOWN);
         Ok(())
     }
@@ -314,6 +319,7 @@ impl Parser {
                 None => return Err(format!("the ${{ of line {line} has no end")),
             }
         }
+
         self.position += 1;
         self.depth -= 1;
         Ok(())
@@ -332,6 +338,7 @@ impl Parser {
                 _ => {}
             }
         }
+
         false
     }
 
@@ -353,6 +360,7 @@ impl Parser {
             }
             self.next_char();
         }
+
         self.depth -= 1;
         Ok(())
     }
@@ -368,6 +376,7 @@ impl Parser {
                 _ => {}
             }
         }
+
         self.depth -= 1;
         Ok(())
     }
@@ -396,23 +405,28 @@ impl Parser {
                 if self.peek_char(0).is_none() {
                     return Err(format!("the here-document of line {} has no end {delimiter}", line - 1));
                 }
+
                 let mut body_line = String::new();
                 while let Some(char) = self.next_char().filter(|char| *char != '\n') {
                     body_line.push(char);
                 }
+
                 let body_line = body_line.trim_end_matches('\r');
                 if (if strips_tabs { body_line.trim_start_matches('\t') } else { body_line }) == delimiter {
                     break;
                 }
+
                 heredoc_body.push_str(body_line);
                 heredoc_body.push('\n');
             }
+
             if !is_quoted {
                 let mut subparser = self.subparser(&heredoc_body, line)?;
                 subparser.scan_double_quoted(None, &mut String::new())?;
                 self.substitutions.append(&mut subparser.substitutions);
             }
         }
+
         Ok(())
     }
 
@@ -443,6 +457,7 @@ impl Parser {
         let mut follows_or = false;
         let mut and_end = None;
         let outer_bypasses_errexit = self.bypasses_errexit;
+
         loop {
             self.skip_separators(pipelines.len())?;
             for &end in terminators {
@@ -455,6 +470,7 @@ impl Parser {
                     return Ok(end);
                 }
             }
+
             match self.peek()? {
                 Token::Eof if terminators.is_empty() => {
                     self.depth -= 1;
@@ -466,11 +482,13 @@ impl Parser {
                 }
                 _ => {}
             }
+
             let pipeline = Pipeline { and_end: and_end.take(), ..self.parse_pipeline()? };
             if let ([stage], Some(last), true) = (&pipeline.stages[..], pipelines.last_mut(), follows_or) {
                 last.is_status_ignored =
                     matches!(stage.words.first().map(String::as_str), Some("true" | ":"));
             }
+
             pipelines.push(pipeline);
             follows_or = self.accept("||")?;
             if follows_or || self.accept("&&")? {
@@ -492,6 +510,7 @@ impl Parser {
                 Token::Operator("&") => '&',
                 _ => return Ok(()),
             };
+
             self.lookahead = None;
             if self.depth == 1 {
                 let first = self.separators.last().map_or(0, |previous| previous.pipelines.end);
@@ -515,6 +534,7 @@ impl Parser {
                 break;
             }
         }
+
         self.peek()?;
         let mut pipeline = Pipeline {
             line: self.line,
@@ -524,6 +544,7 @@ impl Parser {
             is_negated,
             and_end: None,
         };
+
         loop {
             pipeline.stages.push(self.parse_stage()?);
             if !self.accept("|")? && !self.accept("|&")? {
@@ -533,6 +554,7 @@ impl Parser {
                 self.lookahead = None;
             }
         }
+
         if let Some(first) = pipeline.stages.first() {
             pipeline.line = first.line;
         }
@@ -599,6 +621,7 @@ impl Parser {
             }
             return self.parse_simple_command(stage);
         }
+
         while self.parse_redirection(&mut stage)? {}
         stage.nested = body;
         stage.nested.append(&mut self.substitutions);
@@ -610,6 +633,7 @@ impl Parser {
         while *self.peek()? == Token::Newline {
             self.lookahead = None;
         }
+
         self.expect("in")?;
         loop {
             while *self.peek()? == Token::Newline {
@@ -623,6 +647,7 @@ impl Parser {
                     return Err("esac is missing".to_owned());
                 }
             }
+
             if self.parse_list(&[";;", ";&", ";;&", "esac"], body)? == "esac" {
                 return Ok(());
             }
@@ -645,12 +670,14 @@ impl Parser {
         while *self.peek()? == Token::Newline {
             self.lookahead = None;
         }
+
         // The body runs only when called, so options that it sets do not apply after the definition.
         let pipefail = self.pipefail;
         self.enter_nesting()?;
         let body = self.parse_stage();
         self.depth -= 1;
         self.pipefail = pipefail;
+
         // A function definition neither reads stdin nor writes stdout.
         Ok(Stage { is_stdin_redirected: true, is_stdout_redirected: true, ..body? })
     }
@@ -667,6 +694,7 @@ impl Parser {
             }
             is_empty = false;
         }
+
         if is_empty {
             return Err("a command is missing".to_owned());
         }
@@ -676,6 +704,7 @@ impl Parser {
             self.expect(")")?;
             return self.parse_function_body(name);
         }
+
         self.track_pipefail(&stage.words);
         stage.nested.append(&mut self.substitutions);
         Ok(stage)
@@ -708,11 +737,13 @@ impl Parser {
             descriptor = Some(word);
             self.lookahead = None;
         }
+
         let Token::Operator(operator) = *self.peek()? else { return Ok(false) };
         let is_input = operator.starts_with('<');
         if !is_input && !operator.contains('>') {
             return Ok(false);
         }
+
         self.lookahead = None;
         let Token::Word(target, is_quoted) = self.next_token()? else {
             return Err(format!("nothing stands behind {operator}"));
@@ -725,6 +756,7 @@ impl Parser {
             None | Some("1") if !is_input => stage.is_stdout_redirected = true,
             _ => {}
         }
+
         Ok(true)
     }
 }
@@ -752,6 +784,7 @@ mod tests {
                 walk(&stage.nested, out);
             }
         }
+
         let script = parse_script(text);
         let mut commands = Vec::new();
         assert_eq!(script.syntax_error, None, "{text}");
@@ -809,6 +842,7 @@ f # g"#
         ] {
             assert!(commands(text).contains(&"last".to_owned()), "{text}");
         }
+
         // koalaman/shellcheck 1135: the shell rejects this too.
         assert!(parse_script("cat <<E\n# `ls -l\nE\n").syntax_error.is_some());
     }

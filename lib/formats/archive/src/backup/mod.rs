@@ -69,6 +69,7 @@ impl ClusterIdentity {
         let are_disjoint = |left: &[String], right: &[String]| {
             !left.is_empty() && !right.is_empty() && !left.iter().any(|pin| right.contains(pin))
         };
+
         if self.name.is_some() && other.name.is_some() && self.name != other.name {
             Some("name")
         } else if are_disjoint(&self.ca_pins, &other.ca_pins) {

@@ -45,16 +45,19 @@ impl Archive {
             node_files.push(NodeFile { path, mode: header.mode, content });
             header = read_header(&mut input)?;
         }
+
         let start = input.stream_position()?;
         if header.size > input.seek(SeekFrom::End(0))? - start {
             return Err(cut_off());
         }
+
         let snapshot_range = start..start + header.size;
         input.seek(SeekFrom::Start(snapshot_range.end + padding_bytes(header.size)))?;
         let header = read_header(&mut input)?;
         if header.name != CHECKSUMS_ENTRY {
             return Err(unexpected(&header));
         }
+
         let checksums = read_content(&mut input, &header, &mut budget)?;
         let snapshot_sha256 = verify_checksums(&String::from_utf8_lossy(&checksums), &actual)?;
         Ok(Self { metadata, files: node_files, snapshot_range, snapshot_sha256 })
@@ -82,11 +85,13 @@ fn read_first_entry(input: &mut (impl Read + Seek)) -> Result<(Metadata, Vec<u8>
     if header.name != METADATA_ENTRY {
         return Err(unexpected(&header));
     }
+
     let mut budget = MAX_FILES_BYTES;
     let json = read_content(input, &header, &mut budget)?;
     if let Some(version) = files::unsupported_version(&json, VERSION) {
         return Err(Error::UnsupportedVersion(version));
     }
+
     let metadata = serde_json::from_slice(&json);
     Ok((metadata.map_err(|error| Error::Malformed(format!("{METADATA_ENTRY}: {error}")))?, json))
 }
@@ -97,6 +102,7 @@ fn verify_checksums(list: &str, actual: &BTreeMap<String, String>) -> Result<Str
     let mut expected: BTreeMap<_, _> = lines.map(|(sha256, name)| (name, sha256)).collect();
     let snapshot_sha256 =
         expected.remove(SNAPSHOT_ENTRY).ok_or_else(|| Error::Checksum(SNAPSHOT_ENTRY.into()))?;
+
     for (name, sha256) in actual {
         if expected.remove(name.as_str()) != Some(sha256.as_str()) {
             return Err(Error::Checksum(name.clone()));

@@ -29,12 +29,14 @@ impl Writer {
         let mut json = serde_json::to_vec_pretty(metadata).map_err(io::Error::from)?;
         json.push(b'\n');
         writer.append(&mut output, METADATA_ENTRY, PRIVATE_MODE, &json)?;
+
         for file in files {
             if !is_plain_path(&file.path) {
                 return Err(Error::Malformed(format!("{}: unsupported file name", file.path.escape_debug())));
             }
             writer.append(&mut output, &format!("{FILES_PREFIX}{}", file.path), file.mode, &file.content)?;
         }
+
         // The snapshot's header is written when its size is known.
         output.write_all(&[0; BLOCK_BYTES])?;
         writer.snapshot_offset = output.stream_position()?;

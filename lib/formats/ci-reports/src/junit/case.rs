@@ -76,6 +76,7 @@ impl From<&Finding> for TestCase {
             ("fix", &finding.fix),
             ("see", &finding.reference),
         ];
+
         let detail_lines = labeled_fields
             .iter()
             .filter_map(|(label, value)| Some(format!("{label}: {}\n", value.as_ref()?)));

@@ -40,6 +40,7 @@ impl Counts {
             Outcome::Skipped(_) => Some(3),
             Outcome::Passed(_) | Outcome::Flaky(_) => None,
         };
+
         let reruns = children_named(node, &RETRY_ELEMENTS).count() as u64;
         self.cases[0] += 1;
         self.runs[0] += 1 + reruns;
@@ -49,6 +50,7 @@ impl Counts {
             self.cases[index] += 1;
             self.runs[index] += 1;
         }
+
         if matches!(outcome, Outcome::Failed(_) | Outcome::Error(_)) {
             self.failure_elements += children_named(node, &FAILURE_ELEMENTS).count().max(1) as u64;
         }
@@ -69,6 +71,7 @@ pub(crate) fn mismatches(suite: Node, direct: Counts, total: Counts) -> Vec<Coun
     let name = non_empty_attribute(suite, "name").unwrap_or_default();
     let declared = COUNTER_ATTRIBUTES.map(|counter| suite.attribute(counter)?.trim().parse::<u64>().ok());
     let [_, failures, errors, _] = declared.map(Option::unwrap_or_default);
+
     // Runners disagree on what is a failure and what is an error, so only the sum can show that one is
     // missing. Mocha before version 6 counts each failed test as both.
     let declared_failures =
@@ -84,6 +87,7 @@ pub(crate) fn mismatches(suite: Node, direct: Counts, total: Counts) -> Vec<Coun
         } else {
             [total.cases, direct.cases, total.runs, direct.runs].iter().any(is_count_of)
         };
+
         if is_plausible {
             None
         } else {

@@ -22,6 +22,7 @@ pub(crate) fn parse(case: Node) -> Outcome {
     if let Some(failure) = parse_failure(case) {
         return failure;
     }
+
     let mut outcome = skip_element.map(|element| Outcome::Skipped(parse_cause(element)));
     let mut unknown_status = None;
     for status in ["result", "status"].into_iter().filter_map(|name| non_empty_attribute(case, name)) {
@@ -32,6 +33,7 @@ pub(crate) fn parse(case: Node) -> Outcome {
             None => unknown_status = Some(status),
         }
     }
+
     match (outcome, unknown_status) {
         (Some(outcome), _) => outcome,
         (None, Some(status)) => Outcome::Error(Cause::new("", format!("unknown status `{status}`"), "")),

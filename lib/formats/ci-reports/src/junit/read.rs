@@ -117,6 +117,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
         error => error.into(),
     })?;
     let root = document.root_element();
+
     if !is_suite(root) {
         let name = root.tag_name().name();
         if let Some(case) = aborted_failsafe_run(root) {
@@ -128,8 +129,10 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             |(_, runner)| Error::UnsupportedFormat(runner),
         ));
     }
+
     let mut report = Report::default();
     let mut suites: Vec<Suite> = Vec::new();
+
     // For each element whose children are read, the index of the suite that they belong to.
     let mut suite_indices = HashMap::new();
     for node in root.descendants().filter(Node::is_element) {
@@ -145,6 +148,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             suites.push(Suite { node, parent_index, direct_counts, total_counts: Counts::default() });
             continue;
         }
+
         let Some(index) = parent_index else { continue };
         match node.tag_name().name() {
             "testcase" => {
@@ -160,6 +164,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             }
         }
     }
+
     for index in (0..suites.len()).rev() {
         let direct = suites[index].direct_counts;
         suites[index].total_counts.merge(direct);
@@ -169,6 +174,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             suites[parent_index].total_counts.merge(total);
         }
     }
+
     report.mismatches = suites
         .iter()
         .flat_map(|suite| counters::mismatches(suite.node, suite.direct_counts, suite.total_counts))
@@ -203,6 +209,7 @@ fn parse_case(node: Node, suite: &str) -> TestCase {
     let class = non_empty_attribute(node, "classname")
         .or_else(|| non_empty_attribute(node, "class"))
         .unwrap_or(suite);
+
     TestCase {
         class: class.to_owned(),
         name: name.to_owned(),
@@ -246,6 +253,7 @@ mod tests {
             mismatches(&format!("<testsuite tests='1' failures='1' errors='0'>{failing_case}</testsuite>")),
             []
         );
+
         let reported_mismatches =
             mismatches(&format!("<testsuite name='s' tests='4' failures='0'>{failing_case}</testsuite>"));
         assert_eq!(
@@ -255,6 +263,7 @@ mod tests {
                 .collect::<Vec<_>>(),
             [("tests", 4, 1), ("failures", 0, 1)]
         );
+
         // An outer suite may or may not count its nested suites, and Surefire counts reruns.
         for outer_count in ["1", "2"] {
             let report_xml = format!(
@@ -262,6 +271,7 @@ mod tests {
             );
             assert_eq!(mismatches(&report_xml), []);
         }
+
         let retried_case = "<testcase name='a'><flakyFailure/><flakyFailure/></testcase>";
         assert_eq!(mismatches(&format!("<testsuite tests='3' failures='2'>{retried_case}</testsuite>")), []);
     }
@@ -341,6 +351,7 @@ mod tests {
             report.mismatches.iter().any(|mismatch| mismatch.declared_count > mismatch.actual_count)
         };
         assert!(!excess("failures='2' errors='1'", "<failure/><failure/><error/>"));
+
         assert!(!excess("failures='0' errors='1'", "<failure/>"));
         assert!(!excess("name='Mocha Tests' failures='1' errors='1'", "<failure/>"));
         assert!(excess("failures='1' errors='1'", "<failure/>"));
@@ -366,6 +377,7 @@ mod tests {
             let outcome = cases(&format!("<testcase name='a' {attributes}/>")).remove(0).outcome;
             assert!(matches!(outcome, Outcome::Error(_) | Outcome::Failed(_)), "{attributes}");
         }
+
         let report = parse(
             "<testsuite><properties><any/></properties><group><testcase name='a'><failure/></testcase></group>\
              <testcase name='b'><crash/><system-out><b/></system-out><testcase name='c'><error/></testcase></testcase></testsuite>",

@@ -16,6 +16,7 @@ pub fn write(suite: &str, cases: &[TestCase]) -> String {
 pub fn write_suites(name: Option<&str>, suites: &[(impl AsRef<str>, impl AsRef<[TestCase]>)]) -> String {
     let name = name.map_or_default(|name| format!(r#"name="{}" "#, escape(name, true)));
     let totals = counters(&suites.iter().flat_map(|(_, cases)| cases.as_ref()));
+
     // The schema of Jenkins' xUnit plugin allows `skipped` only in a suite.
     let totals = totals.rsplit_once(' ').map_or("", |(others, _)| others);
     let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {name}{totals}>\n");
@@ -29,6 +30,7 @@ pub fn write_suites(name: Option<&str>, suites: &[(impl AsRef<str>, impl AsRef<[
         }
         xml.push_str("  </testsuite>\n");
     }
+
     xml + "</testsuites>\n"
 }
 
@@ -52,12 +54,14 @@ fn write_case(xml: &mut String, case: &TestCase, name: &str) {
         escape(&case.class, true),
         escape(name, true)
     );
+
     if let Some(file) = &case.file {
         let _ = write!(xml, r#" file="{}""#, escape(file, true));
     }
     if let Some(time) = case.time_s {
         let _ = write!(xml, r#" time="{time}""#);
     }
+
     match &case.outcome {
         Outcome::Passed(text) if text.is_empty() => return xml.push_str("/>\n"),
         Outcome::Passed(text) => {
@@ -68,6 +72,7 @@ fn write_case(xml: &mut String, case: &TestCase, name: &str) {
         Outcome::Failed(cause) => write_cause(xml, "failure", cause),
         Outcome::Error(cause) => write_cause(xml, "error", cause),
     }
+
     xml.push_str("\n    </testcase>\n");
 }
 
@@ -110,6 +115,7 @@ fn escape(text: &str, in_attribute: bool) -> String {
             c => out.push(c),
         }
     }
+
     out
 }
 

@@ -19,6 +19,7 @@ pub(crate) fn parse(root: Node) -> Report {
             children(file, "exception").map(|_| format!("{}: Checkstyle stopped there", location.path));
         report.analysis_errors.extend(exceptions);
     }
+
     let exceptions = children(root, "exception").map(|_| "Checkstyle stopped early".to_owned());
     report.analysis_errors.extend(exceptions);
     report
@@ -31,6 +32,7 @@ fn parse_finding(error: Node, location: &FileLocation) -> Diagnostic {
     let class = source.rsplit('.').next().and_then(|class| class.strip_suffix("Check"));
     let rule = class.unwrap_or(source);
     let severity = non_empty_attribute(error, "severity").unwrap_or("error").to_ascii_lowercase();
+
     Diagnostic {
         tool: "checkstyle".to_owned(),
         rule: rule.to_owned(),

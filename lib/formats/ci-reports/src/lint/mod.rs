@@ -134,6 +134,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             }
             error => error.into(),
         })?;
+
         let root = document.root_element();
         return match root.tag_name().name() {
             "checkstyle" => Ok(checkstyle::parse(root)),
@@ -148,6 +149,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             other => Err(unknown_format(other)),
         };
     }
+
     if text.starts_with(['{', '[']) {
         let json: serde_json::Value = serde_json::from_str(text)?;
         if json[0]["filePath"].is_string() && json[0]["messages"].is_array() {
@@ -155,6 +157,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
         }
         return sarif::parse(&json);
     }
+
     let reason = if text.is_empty() { "it is empty" } else { "neither XML nor JSON" };
     Err(Error::UnknownFormat(reason.to_owned()))
 }

@@ -23,6 +23,7 @@ pub(crate) fn parse(root: Node) -> Report {
             ..base_finding(xml::text(violation), location.clone())
         }));
     }
+
     report.findings.extend(children(root, "suppressedviolation").map(|suppressed| {
         let reason = non_empty_attribute(suppressed, "usermsg")
             .or_else(|| non_empty_attribute(suppressed, "suppressiontype"));
@@ -35,6 +36,7 @@ pub(crate) fn parse(root: Node) -> Report {
             )
         }
     }));
+
     report.analysis_errors.extend(describe_errors(root, "error", "filename"));
     // PMD drops a misconfigured rule and runs the others.
     report.warnings.extend(
@@ -58,6 +60,7 @@ pub(crate) fn parse_duplications(root: Node) -> Report {
             ..base_finding(message.clone(), parse_location(file, "path"))
         }));
     }
+
     report.analysis_errors.extend(describe_errors(root, "error", "filename"));
     report
 }

@@ -18,6 +18,7 @@ pub(crate) fn parse(log: &Value) -> Result<Report, Error> {
         }
         return Err(Error::UnknownFormat("it is JSON without `runs`".to_owned()));
     };
+
     let mut report = Report::default();
     for run in runs {
         let tool = run["tool"]["driver"]["name"].as_str().unwrap_or("unnamed");
@@ -28,9 +29,11 @@ pub(crate) fn parse(log: &Value) -> Result<Report, Error> {
             // §3.14.23: a run without `results` did not analyze anything.
             None => report.analysis_errors.push(format!("{tool}: the run has no results")),
         }
+
         if array_items(&run["externalPropertyFileReferences"]["results"]).next().is_some() {
             report.analysis_errors.push(format!("{tool}: the run has results in other files"));
         }
+
         let unknown_values: BTreeSet<_> =
             array_items(&run["results"]).filter_map(find_unknown_value).collect();
         report
@@ -40,6 +43,7 @@ pub(crate) fn parse(log: &Value) -> Result<Report, Error> {
             check_invocation(tool, invocation, &mut report);
         }
     }
+
     Ok(report)
 }
 
@@ -66,6 +70,7 @@ fn check_invocation(tool: &str, invocation: &Value, report: &mut Report) {
     let describe =
         |notification: &&Value| format!("{tool}: {}", format_message(&notification["message"], &Value::Null));
     let has_failed = invocation["executionSuccessful"] == false;
+
     // As in their XML reports, a misconfigured rule of PMD and a dependency that SpotBugs lacks leave the
     // other findings complete. Both call such a run unsuccessful.
     if has_failed && matches!(tool, "PMD" | "SpotBugs") && execution.is_empty() && !configuration.is_empty() {
@@ -91,6 +96,7 @@ fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> 
     if baseline_state == Some("absent") {
         return None;
     }
+
     let rule = find_rule(run, result);
     let level = match result["kind"].as_str().unwrap_or("fail") {
         "pass" | "notApplicable" => return None,
@@ -108,10 +114,12 @@ fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> 
         }
         _ => Level::Note,
     };
+
     let physical_location = &result["locations"][0]["physicalLocation"];
     let line = physical_location["region"]["startLine"].as_u64().and_then(|line| u32::try_from(line).ok());
     let rule_id =
         result["ruleId"].as_str().or_else(|| result["rule"]["id"].as_str()).or_else(|| rule["id"].as_str());
+
     Some(Diagnostic {
         tool: tool.to_owned(),
         rule: rule_id.unwrap_or("unnamed").to_owned(),
@@ -151,9 +159,11 @@ fn find_rule<'a>(run: &'a Value, result: &Value) -> &'a Value {
     if let Some(rule_index) = rule_index {
         return &component["rules"][to_index(rule_index)];
     }
+
     let Some(rule_id) = result["ruleId"].as_str().or_else(|| result["rule"]["id"].as_str()) else {
         return &Value::Null;
     };
+
     // Rule IDs are hierarchical: `CA1000/1` belongs to the rule `CA1000`.
     let is_match =
         |id: &str| id == rule_id || rule_id.strip_prefix(id).is_some_and(|rest| rest.starts_with('/'));
@@ -237,6 +247,7 @@ mod tests {
         {
             assert_eq!(finding_for(result, json!({})), None);
         }
+
         assert_eq!(
             finding_for(json!({"baselineState": "unchanged"}), json!({})).unwrap().is_in_baseline,
             Some(true)

@@ -40,10 +40,12 @@ pub(crate) fn parse(root: Node) -> Report {
             analysis_errors.push("SpotBugs could not analyse all classes".to_owned());
         }
     }
+
     let derived_errors = children(root, "Error").flat_map(|errors| children(errors, "AnalysisError"));
     analysis_errors.extend(derived_errors.map(|error| format!("SpotBugs: {}", xml::text(error))));
     let mut report = Report { findings, analysis_errors, ..Report::default() };
     report.check_children(root, &ROOT_CHILDREN);
+
     for file in children(root, "file") {
         report.is_derived = true;
         report.check_children(file, &["BugInstance"]);
@@ -76,6 +78,7 @@ fn parse_finding(bug: Node, roots: &[String]) -> Diagnostic {
     let path = source_line.and_then(|line| {
         non_empty_attribute(line, "relSourcepath").or_else(|| non_empty_attribute(line, "sourcepath"))
     });
+
     Diagnostic {
         tool: "spotbugs".to_owned(),
         rule: rule.to_owned(),

@@ -93,6 +93,7 @@ impl Scope {
             Self::File => "file init_file weight",
             Self::Process => PROCESS,
         };
+
         Some(match (self, keyword) {
             (Self::Root, "global_defs") => Body::Statements(Self::Global),
             (Self::Root, "vrrp_sync_group") => Body::Statements(Self::SyncGroup),

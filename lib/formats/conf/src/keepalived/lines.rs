@@ -25,6 +25,7 @@ pub(super) fn preprocess(text: &str) -> (Vec<Line>, bool) {
         }
         preprocessor.add(number, &line, 0);
     }
+
     (preprocessor.lines, preprocessor.is_partial)
 }
 
@@ -49,6 +50,7 @@ impl Preprocessor {
             }
             line = rest.trim();
         }
+
         let definition = line.strip_prefix('$').and_then(|rest| rest.split_once('='));
         if let Some((name, value)) = definition.filter(|(name, _)| name.trim_end().chars().all(is_name_char))
         {
@@ -91,6 +93,7 @@ impl Preprocessor {
                 expanded.extend(["$", part]);
                 continue;
             };
+
             has_changed = true;
             self.expanded_bytes += value.len() + rest.len() + 1;
             if self.expanded_bytes > MAX_EXPANDED_BYTES {
@@ -98,6 +101,7 @@ impl Preprocessor {
             }
             expanded.extend([value.as_str(), rest]);
         }
+
         if has_changed { Some(expanded) } else { None }
     }
 }
@@ -124,6 +128,7 @@ fn remove_comment(line: &str) -> String {
             }
         }
     }
+
     text.trim_end().to_owned()
 }
 
@@ -139,6 +144,7 @@ fn split_at_braces(line: &str) -> Vec<&str> {
             start = offset + 1;
         }
     }
+
     parts.push(&line[start..]);
     parts
 }
@@ -168,6 +174,7 @@ pub fn split_command(line: &str) -> Vec<String> {
             _ => word.get_or_insert_default().push(character),
         }
     }
+
     words.extend(word);
     words
 }

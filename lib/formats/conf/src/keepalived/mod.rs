@@ -161,8 +161,10 @@ impl Parser {
             if !is_closed {
                 self.report(&node, IssueKind::UnclosedBlock);
             }
+
             nodes.push(node);
         }
+
         (nodes, false)
     }
 

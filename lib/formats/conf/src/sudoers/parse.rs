@@ -33,6 +33,7 @@ pub(super) fn parse_file(
             }
             continue;
         }
+
         let line = without_comment(line).trim_end();
         if let Some(start) = line.strip_suffix('\\') {
             statement += start;
@@ -91,6 +92,7 @@ impl Cursor<'_> {
         let mut word = String::new();
         let mut is_quoted = false;
         let mut characters = self.0.trim_start().chars();
+
         loop {
             self.0 = characters.as_str();
             match characters.next() {
@@ -146,6 +148,7 @@ impl Cursor<'_> {
                 if !self.eat("=") {
                     return;
                 }
+
                 let members = self.parse_list(if kind == ListKind::Command {
                     Self::parse_command
                 } else {
@@ -183,6 +186,7 @@ impl Cursor<'_> {
             if !self.eat("=") {
                 return None;
             }
+
             let mut has_more = true;
             while has_more {
                 self.parse_command_specification(&mut rule)?;
@@ -200,6 +204,7 @@ impl Cursor<'_> {
             rule.runas = Some(self.parse_list(Self::parse_word));
             self.0 = self.0.split_once(')')?.1;
         }
+
         while let Some(option) = COMMAND_OPTIONS.into_iter().find(|option| self.eat_keyword(option, "=")) {
             let time: String =
                 self.read_until(char::is_whitespace).chars().take_while(char::is_ascii_digit).collect();
@@ -209,12 +214,14 @@ impl Cursor<'_> {
                 _ => {}
             }
         }
+
         let tags = COMMAND_TAGS.map(|tag| [tag.to_owned(), format!("NO{tag}")]).concat();
         while let Some(tag) = tags.iter().find(|tag| self.eat_keyword(tag, ":")) {
             if tag.ends_with("PASSWD") {
                 rule.needs_password = Some(tag == "PASSWD");
             }
         }
+
         rule.command = vec![self.parse_list_item(Self::parse_command)];
         Some(())
     }

@@ -62,6 +62,7 @@ impl Chunk {
         if u32::try_from(self.encoded_events.len()).is_err() {
             return Err(Error::TooLong(u32::MAX as usize));
         }
+
         let mut out = Vec::with_capacity(self.encoded_events.len() + tag.len() + id.len() + 64);
         pack::array_header(if self.mode == Mode::Message { 4 } else { 3 }, &mut out);
         pack::string(tag, &mut out);
@@ -87,6 +88,7 @@ impl Chunk {
             // `Message` mode inlines time and record, so skip the entry's array header.
             Mode::Message => out.extend_from_slice(self.encoded_events.get(1..).unwrap_or_default()),
         }
+
         pack::map_header(if self.mode == Mode::Gzip { 3 } else { 2 }, &mut out);
         pack::string("size", &mut out);
         pack::signed(i64::try_from(self.event_count).unwrap_or(i64::MAX), &mut out);
@@ -115,10 +117,12 @@ mod tests {
         let mut chunk = Chunk::new(mode);
         let parser = EventParser::default();
         chunk.push(&parser.parse(line.as_bytes()).unwrap(), EventTime { seconds: 1, nanos: 5 });
+
         let encoded_message = chunk.encode("t", "c").unwrap();
         let Ok(Message::Events(events)) = Message::parse(&encoded_message, 1 << 20) else {
             panic!("{encoded_message:x?}")
         };
+
         let mut rows = NdjsonRows::new(EventTime::default());
         assert_eq!(
             (events.chunk_id, events.declared_count, events.append_to(&mut rows)),
@@ -132,6 +136,7 @@ mod tests {
         let line = r#"{"@timestamp":"2026-01-31T12:00:00.123456789Z","m":"a\"\u00e9\n","n":[1,-2.5,{"x":null}],"o":{},"big":12345678901234567890123,"fluent.tag":"mine"}"#;
         let expected =
             line.replace("\\u00e9", "é").replace("12345678901234567890123", "\"12345678901234567890123\"");
+
         for mode in MODES {
             assert_eq!(round_trip(mode, line), format!("{expected}\n"));
             let untimed_row = round_trip(mode, "{ }");
@@ -157,6 +162,7 @@ mod tests {
             any::<i32>().prop_map(|number| Value::from(f64::from(number) / 64.0)),
             ".*".prop_map(Value::from),
         ];
+
         leaf.prop_recursive(4, 32, 6, |inner| {
             prop_oneof![
                 prop::collection::vec(inner.clone(), 0..6).prop_map(Value::from),

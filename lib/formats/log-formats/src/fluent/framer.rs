@@ -28,6 +28,7 @@ impl Framer {
         if self.offset == 0 {
             check_protocol(bytes)?;
         }
+
         while self.pending_values > 0 {
             let Some(unread_bytes) = bytes.get(self.offset..) else { break };
             let Some(header) = Header::parse(unread_bytes)? else { break };
@@ -38,9 +39,11 @@ impl Framer {
                 return Err(Error::TooLong(self.max_bytes));
             }
         }
+
         if self.pending_values > 0 || bytes.len() < self.offset {
             return Ok(None);
         }
+
         let length = self.offset;
         self.offset = 0;
         self.pending_values = 1;

@@ -72,6 +72,7 @@ impl Hello {
         pack::array_header(2, &mut out);
         pack::string("HELO", &mut out);
         pack::map_header(if self.offers_login() { 3 } else { 2 }, &mut out);
+
         // Omit an empty salt, because Fluent Bit treats even that as a request for a password.
         for (name, value) in [("nonce", &self.nonce), ("auth", &self.salt)] {
             if !value.is_empty() {
@@ -79,6 +80,7 @@ impl Hello {
                 pack::string(&String::from_utf8_lossy(value), &mut out);
             }
         }
+
         pack::string("keepalive", &mut out);
         pack::bool(true, &mut out);
         out
@@ -96,6 +98,7 @@ impl Hello {
                 _ => drop(decoder.skip()?),
             }
         }
+
         Ok(hello)
     }
 
@@ -123,6 +126,7 @@ impl Ping {
         let password_digest = login.map(|Login { user, password: password_digest }| {
             sha512_hex(&[&hello.salt, user.as_bytes(), password_digest.as_bytes()])
         });
+
         Self {
             host: host.to_owned(),
             salt: salt.into(),
@@ -169,6 +173,7 @@ impl Ping {
         if !constant_time_eq(&expected_key_digest, &self.digest) {
             return Err("shared_key mismatch");
         }
+
         let matches_login = |login: &Login| {
             let expected_password_digest =
                 sha512_hex(&[&hello.salt, login.user.as_bytes(), login.password.as_bytes()]);

@@ -52,6 +52,7 @@ pub(crate) fn write_value(
         },
         scalar => write_scalar(scalar, out),
     }
+
     Ok(())
 }
 

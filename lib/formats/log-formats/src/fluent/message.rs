@@ -68,12 +68,14 @@ impl<'a> Message<'a> {
             Item::Array(element_count @ 2..) => element_count,
             _ => return Err(Error::Malformed("not a list of a tag and events")),
         };
+
         let (Item::Text(tag) | Item::Bytes(tag)) = decoder.read_item()? else {
             return Err(Error::Malformed("its tag is not text"));
         };
         if (tag, element_count) == (b"PING", 6) {
             return Ping::decode(&mut decoder).map(Self::Ping);
         }
+
         let bytes_after_tag = decoder.unread_bytes;
         let mut lookahead = decoder;
         let second_element = lookahead.read_item()?;
@@ -97,6 +99,7 @@ impl<'a> Message<'a> {
                 (Layout::Single, &bytes_after_tag[..bytes_after_tag.len() - decoder.unread_bytes.len()], 3)
             }
         };
+
         let options = if element_count > consumed_elements {
             MessageOptions::decode(&mut decoder)?
         } else {
@@ -113,6 +116,7 @@ impl<'a> Message<'a> {
             }),
             other => return Err(Error::UnsupportedCompression(String::from_utf8_lossy(other).into_owned())),
         };
+
         let tag = String::from_utf8_lossy(tag);
         Ok(Self::Events(Events {
             tag,
@@ -160,6 +164,7 @@ impl Events<'_> {
                 }
             }
         }
+
         Ok(event_count)
     }
 }
@@ -176,6 +181,7 @@ impl<'a> MessageOptions<'a> {
             let name = decoder.read_item()?;
             let mut lookahead = *decoder;
             decoder.skip()?;
+
             match (name, lookahead.read_item()?) {
                 (Item::Text(b"chunk"), Item::Text(chunk) | Item::Bytes(chunk)) => {
                     let chunk = std::str::from_utf8(chunk);
@@ -192,6 +198,7 @@ impl<'a> MessageOptions<'a> {
                 _ => {}
             }
         }
+
         Ok(options)
     }
 }
@@ -246,6 +253,7 @@ mod tests {
         let two_entries = [ENTRY, ENTRY].concat();
         let gzip = b"\x81\xaacompressed\xa4gzip";
         let zstd = b"\x81\xaacompressed\xa4zstd";
+
         for (message, count) in [
             (b"\x93\xa1t\x01\x81\xa1a\x01".to_vec(), 1),
             (b"\x94\xa1t\x01\x81\xa1a\x01\xc0".to_vec(), 1),
@@ -320,9 +328,11 @@ mod tests {
         let option = b"\x81\xaacompressed\xa4gzip";
         let message = [b"\x93\xa1t\xc4", &[u8::try_from(bomb.len()).unwrap()][..], &bomb, option].concat();
         assert_eq!(decode_rows(&message), Err(Error::TooLong(MAX_BYTES)));
+
         let long_tag =
             [b"\x92\xda\x01\x00", &[b't'; 256][..], b"\xdc\x00\x20", &b"\x92\x01\x80".repeat(32)].concat();
         assert_eq!(decode_rows(&long_tag), Err(Error::TooLong(MAX_BYTES)));
+
         let truncated_message = [b"\x93\xa1t\xc4\x0c", &bomb[..12], option].concat();
         assert!(matches!(decode_rows(&truncated_message), Err(Error::Compression(_))));
         assert!(matches!(

@@ -27,6 +27,7 @@ fn is_lossless(literal: &str, number: f64) -> bool {
     let mantissa = literal.split(['e', 'E']).next().unwrap_or_default();
     let significant_digits =
         mantissa.trim_start_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit).count();
+
     match significant_digits {
         0 => true,
         // Subnormal numbers have less precision.

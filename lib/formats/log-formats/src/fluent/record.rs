@@ -106,6 +106,7 @@ impl Transcoder<'_> {
         self.offset += 1;
         let start = out.len();
         out.extend_from_slice(&[marker16, 0, 0]);
+
         let mut element_count = 0_u32;
         while self.peek_token() != closing_bracket && self.offset < self.json_bytes.len() {
             if closing_bracket == b'}' {
@@ -114,6 +115,7 @@ impl Transcoder<'_> {
             self.pack_value(out);
             element_count += 1;
         }
+
         self.offset += 1;
         if let Ok(element_count) = u16::try_from(element_count) {
             out[start + 1..start + 3].copy_from_slice(&element_count.to_be_bytes());
@@ -136,9 +138,11 @@ impl Transcoder<'_> {
             is_escaped = true;
             position += 2;
         }
+
         let end = (position + 1).min(self.json_bytes.len());
         self.offset = end;
         let quoted_string = &self.json_bytes[start..end];
+
         if is_escaped {
             pack::string(&serde_json::from_slice::<String>(quoted_string).unwrap_or_default(), out);
         } else {

@@ -47,6 +47,7 @@ impl NdjsonRows {
             let is_metadata_empty = matches!(lookahead.read_item()?, Item::Map(0) | Item::Nil);
             return self.push_record(decoder, time, tag, (!is_metadata_empty).then_some(&mut metadata));
         }
+
         let time = EventTime::from_item(&decoder.read_item()?);
         self.push_record(decoder, time, tag, None)
     }
@@ -64,6 +65,7 @@ impl NdjsonRows {
         let mut has_time = false;
         let mut has_tag = false;
         out.push(b'{');
+
         let start = out.len();
         let mut lookahead = *decoder;
         match lookahead.read_item()? {
@@ -87,6 +89,7 @@ impl NdjsonRows {
                 out.push(b',');
             }
         }
+
         if let Some(metadata) = metadata {
             out.extend_from_slice(b"\"fluent.metadata\":");
             json::write_value(metadata, formatter, 1, out)?;
@@ -97,6 +100,7 @@ impl NdjsonRows {
             formatter.write(time.unwrap_or(*now), out);
             out.extend_from_slice(b"\",");
         }
+
         if !has_tag {
             out.extend_from_slice(b"\"fluent.tag\":");
             out.extend_from_slice(tag);
@@ -105,6 +109,7 @@ impl NdjsonRows {
         if out.len() > start {
             out.pop();
         }
+
         out.extend_from_slice(b"}\n");
         Ok(())
     }

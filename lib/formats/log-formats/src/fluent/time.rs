@@ -42,6 +42,7 @@ impl EventTime {
             let number = text.parse::<f64>().ok().filter(|number| number.abs() < 1e30)?.to_string();
             return if number == text { None } else { Self::parse_number(&number) };
         }
+
         let fraction: i128 = format!("{fraction:0<9.9}").parse().ok()?;
         let nanos = integer.parse::<i128>().ok()?.checked_mul(NANOS_PER_SECOND)?.checked_add(fraction)?;
         Self::from_nanos(if text.starts_with('-') { -nanos } else { nanos })
@@ -121,6 +122,7 @@ impl TimeFormatter {
             self.cached_text.pop();
             self.seconds = time.seconds;
         }
+
         out.extend_from_slice(self.cached_text.as_bytes());
         if time.nanos > 0 {
             let fraction_text = format!(".{:09}", time.nanos);

@@ -52,6 +52,7 @@ impl Header {
         let Some(&marker) = bytes.first() else { return Ok(None) };
         let low_bits = |mask: u8| usize::from(marker & mask);
         let marker_only = |kind, size| Ok(Some(Self { kind, length: 1, size }));
+
         // The marker is followed by a big-endian size of `width` bytes.
         let sized_header = |kind, width: usize| {
             let size = bytes.get(1..=width)?;
@@ -122,6 +123,7 @@ impl<'a> Decoder<'a> {
         let (encoded_value, rest) =
             self.unread_bytes.split_at_checked(header.encoded_len()).ok_or(Error::Truncated)?;
         self.unread_bytes = rest;
+
         let body = &encoded_value[header.length..];
         Ok(match header.kind {
             Kind::Nil => Item::Nil,
@@ -161,6 +163,7 @@ impl<'a> Decoder<'a> {
                 return Err(Error::Truncated);
             }
         }
+
         Ok(&start[..start.len() - self.unread_bytes.len()])
     }
 }
@@ -207,6 +210,7 @@ mod tests {
                 );
             }
         }
+
         assert_eq!(Decoder::new(&[0xc1]).read_item(), Err(Error::NotMessagePack));
     }
 

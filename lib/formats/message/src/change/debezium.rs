@@ -107,6 +107,7 @@ fn logical_type(field: &Json) -> Option<Json> {
     let plain = |field: &Json| if parse_type(field).1.is_plain() { Some(inner(field)) } else { None };
     let member = |member: &Json| Some((member["field"].as_str()?.to_owned(), plain(member)?));
     let name = field["name"].as_str().unwrap_or_default();
+
     Some(match (name.strip_prefix("io.debezium.").unwrap_or_default(), field["type"].as_str()?) {
         ("data.Uuid", _) => "uuid".into(),
         ("time.Timestamp" | "time.MicroTimestamp" | "time.NanoTimestamp" | "time.IsoTimestamp", _) => {
@@ -255,6 +256,7 @@ impl Encoding {
             }
             _ => return None,
         }
+
         Some(())
     }
 
@@ -305,9 +307,11 @@ fn write_clock(units: i64, digits: u32, out: &mut String) {
 
 fn write_decimal(unscaled: &[u8], scale: i64, out: &mut String) -> Option<()> {
     const CHUNK: u64 = 10_u64.pow(16);
+
     if unscaled.len() > MAX_DECIMAL_BYTES || scale.unsigned_abs() > MAX_SCALE {
         return None;
     }
+
     let is_negative = *unscaled.first()? >= 0x80;
     // The magnitude in chunks of 16 digits, the least significant first. That of a negative number is its
     // complement plus one.
@@ -322,9 +326,11 @@ fn write_decimal(unscaled: &[u8], scale: i64, out: &mut String) -> Option<()> {
             chunks.push(carry);
         }
     };
+
     for byte in unscaled {
         multiply_add(256, u64::from(if is_negative { !byte } else { *byte }));
     }
+
     multiply_add(1, u64::from(is_negative));
     let digits: String = chunks.iter().rev().map(|chunk| format!("{chunk:016}")).collect();
     let digits = digits.trim_start_matches('0');
@@ -332,6 +338,7 @@ fn write_decimal(unscaled: &[u8], scale: i64, out: &mut String) -> Option<()> {
     if is_negative {
         out.push('-');
     }
+
     if scale > 0 {
         let digits = "0".repeat((places + 1).saturating_sub(digits.len())) + digits;
         let (integer, fraction) = digits.split_at(digits.len() - places);
@@ -382,6 +389,7 @@ mod tests {
         ] {
             assert_eq!(convert(&encoding, json).as_deref(), Some(expected), "{json}");
         }
+
         assert_eq!(convert(&Encoding::Decimal(2), r#""12.55""#), None);
         assert_eq!(convert(&Encoding::Decimal(i64::MIN), r#""AQ==""#), None);
         assert_eq!(convert(&Encoding::Json, r#""1,\"b\":2""#), None);
@@ -400,6 +408,7 @@ mod tests {
         ] {
             assert!(with_value(&json, is_unavailable), "{json}");
         }
+
         for json in ["[]", "[95]", "null", r#""__debezium""#] {
             assert!(!with_value(json, is_unavailable), "{json}");
         }

@@ -131,6 +131,7 @@ impl Decoder {
         if !start.starts_with(b"\"schema\"") && !start.starts_with(b"\"payload\"") {
             return Ok(None);
         }
+
         let wrapper = ObjectFields::parse(value).filter(ObjectFields::has_connect_schema);
         let Some((wrapper, row)) =
             wrapper.and_then(|wrapper| as_object(wrapper.get("payload")).map(|row| (wrapper, row)))
@@ -140,6 +141,7 @@ impl Decoder {
         if super::read(value).is_some() {
             return Ok(None);
         }
+
         let schema = as_object(wrapper.get("schema"));
         self.read_schema(schema, false);
         let (mut row, unchanged) = convert_row(row, None, schema.map(|_| &self.encodings), &|_| true)?;
@@ -165,9 +167,11 @@ impl Decoder {
         if fields.get("value") == Value::Null && crate::is_bare_mark(line) {
             return Ok(Some(Event::Ignored));
         }
+
         let partition = [json_text(fields.get("topic")), json_text(fields.get("partition"))].concat();
         let follows_delete = self.deleting_partitions.remove(&partition);
         let value = fields.object("value");
+
         // `JsonConverter` writes a flattened delete as the text `null`, or as a schema without a payload.
         let is_null = fields.get("value") == Value::Null
             || fields.get("value_text").text().as_deref() == Some("null")
@@ -177,6 +181,7 @@ impl Decoder {
         if is_null && follows_delete {
             return Ok(Some(Event::Ignored));
         }
+
         let event = if is_null {
             let key = self.convert_key(&fields.get("key").text().unwrap_or_default())?;
             return Ok(Some(Event::Tombstone { key }));
@@ -191,6 +196,7 @@ impl Decoder {
         if matches!(&event, Some(Event::Row(change)) if change.op == Op::Delete) {
             self.deleting_partitions.insert(partition);
         }
+
         Ok(event)
     }
 
@@ -220,6 +226,7 @@ impl Decoder {
             }
             _ => (value, None),
         };
+
         let Some(change) = envelope.parse_envelope(&[]) else {
             // A plain row may have just the columns schema and payload.
             let (row, schema, op) = match wrapped_row {
@@ -228,6 +235,7 @@ impl Decoder {
             };
             return op.or(plain_op).map(|op| self.decode_flattened(op, row, schema, message)).transpose();
         };
+
         let source = envelope.object(if change.is_native { "src" } else { "source" });
         let source = source.unwrap_or(ObjectFields(Vec::new()));
         let mut position = if change.is_native {
@@ -238,6 +246,7 @@ impl Decoder {
         if let Some(message) = message {
             position = position.or_message_offset(message);
         }
+
         let table = source.get("table").text().unwrap_or_default();
         match change.op {
             Op::Message => return Ok(Some(Event::Ignored)),
@@ -259,9 +268,11 @@ impl Decoder {
             }
             _ => {}
         }
+
         if table != self.last_table {
             self.last_table = table.to_string();
         }
+
         let mut row_change = RowChange {
             op: change.op,
             before: change.before.map(Cow::Borrowed),
@@ -273,6 +284,7 @@ impl Decoder {
             table,
             position,
         };
+
         if !change.is_native {
             self.convert_debezium(&change, schema, true, message, &mut row_change)?;
         } else if let Value::Array(names) = envelope.get("unchanged") {
@@ -302,6 +314,7 @@ impl Decoder {
             table: Cow::Borrowed(""),
             position: message.map_or_default(|message| Position::default().or_message_offset(message)),
         };
+
         let change = Change { op, is_native: false, path: &[], before, after, json_nulls: None };
         self.convert_debezium(&change, schema, false, message, &mut row_change)?;
         Ok(Event::Row(row_change))
@@ -335,6 +348,7 @@ impl Decoder {
         if let Some(before) = change.before {
             out.before = Some(convert_row(before, None, encodings, &is_column)?.0.into());
         }
+
         if change.op != Op::Delete
             && let Some(after) = change.after
         {
@@ -342,6 +356,7 @@ impl Decoder {
             out.after = Some(after.into());
             out.unchanged = unchanged;
         }
+
         let last_delete = self.last_delete.take();
         if change.op == Op::Delete {
             self.last_delete = out.before.as_ref().map(|row| (row.to_string(), out.position.clone()));
@@ -356,6 +371,7 @@ impl Decoder {
             });
             out.before = old_key.or(deleted_row.map(|(row, _)| row)).map(Cow::Owned);
         }
+
         Ok(())
     }
 
@@ -383,12 +399,14 @@ fn convert_row(
     let mut error = None;
     let mut old_fields = None;
     out.push('{');
+
     // Cannot fail: the row was scanned as part of its record.
     let _ = ndjson::for_each_field(row.as_bytes(), |raw_name, mut value| {
         let name = raw_name.decode();
         if !is_column(&name) {
             return;
         }
+
         if is_unavailable(value) {
             let old_fields = old_fields.get_or_insert_with(|| ObjectFields::parse(old_row?.as_bytes()));
             value = old_fields.as_ref().map_or(Value::Missing, |fields| fields.get(&name));
@@ -397,9 +415,11 @@ fn convert_row(
                 return unchanged.push(name.into_owned());
             }
         }
+
         if out.len() > 1 {
             out.push(',');
         }
+
         out.push_str(raw_name.quoted());
         out.push(':');
         let encoding = encodings.and_then(|encodings| encodings.get(&*name)).unwrap_or(&Encoding::Plain);
@@ -466,6 +486,7 @@ mod tests {
             assert_eq!(change.after.as_deref(), Some(r#"{"id":1,"amount":12.55,"day":"1970-01-02"}"#));
             assert_eq!((change.unchanged, &*change.table), (vec!["doc".to_owned()], "t"));
         }
+
         let types: Vec<_> = decoder.column_types().iter().map(|(_, type_word)| type_word).collect();
         assert_eq!(types, ["int", "decimal(8,2)", "date", "json"]);
         let broken = value.replace("BOc=", "?");
@@ -503,9 +524,11 @@ mod tests {
             (update.after.as_deref(), update.unchanged),
             (Some(r#"{"id":1,"__own":2}"#), vec!["doc".into()])
         );
+
         let delete = row(&mut decoder, r#"{"id":1,"__deleted":"true","__lsn":7}"#);
         assert_eq!((delete.op, delete.before.as_deref()), (Op::Delete, Some(r#"{"id":1}"#)));
         decoder.keep_metadata(["*"]);
+
         let insert = row(&mut decoder, r#"{"id":1,"__deleted":"false","__lsn":7}"#);
         assert_eq!(insert.after.as_deref(), Some(r#"{"id":1,"__lsn":7}"#));
         assert_eq!(decoder.decode(br#"{"id":1}"#), Ok(None));
@@ -521,6 +544,7 @@ mod tests {
         let plain = decoder.plain_row(wrap(r#"{"day":1}"#).as_bytes());
         assert_eq!(plain, Ok(Some(r#"{"day":"1970-01-02"}"#.to_owned())));
         assert_eq!(decoder.plain_row(br#"{"schema":"v2","payload":{"day":1}}"#), Ok(None));
+
         let as_text = message("k", "[]", "\"null\"").replace("\"value\"", "\"value_text\"");
         for delete in [message("k", "[]", &wrap("null")), as_text] {
             assert_eq!(decoder.decode(delete.as_bytes()), Ok(Some(Event::Tombstone { key: "k".to_owned() })));
@@ -533,6 +557,7 @@ mod tests {
         let update =
             r#"{"record":"row_change","op":"u","after":{"id":1},"unchanged":["a"],"src":{"table":"t"}}"#;
         assert_eq!(row(&mut decoder, update).unchanged, ["a"]);
+
         for (table, expected) in [("t", false), ("public.t_1", true), ("t#P#p0", true)] {
             let line = format!(r#"{{"record":"row_change","op":"t","src":{{"table":"{table}"}}}}"#);
             let Ok(Some(Event::Truncate(truncate))) = decoder.decode(line.as_bytes()) else {

@@ -108,6 +108,7 @@ impl Position {
             let micros = fields.integer("ts_us").or_else(|| fields.integer("ts_ms")?.checked_mul(1000));
             micros.and_then(|micros| i64::try_from(micros).ok()).filter(|micros| *micros > 0)
         };
+
         // Without GTIDs, only the server's ID shows that a binlog position is from the log of another server.
         let server = || Some((format!("server{}", source.integer("server_id").filter(|id| *id > 0)?), 0));
         Self {
@@ -163,6 +164,7 @@ impl fmt::Display for Position {
         if let Some((place, number)) = self.offset {
             write!(f, "{place:x}.{number:x}")?;
         }
+
         f.write_str("/")?;
         if let Some(time_us) = self.time_us {
             write!(f, "{time_us}")?;
@@ -181,6 +183,7 @@ impl FromStr for Position {
         let [offset, time_us, origin, number] = text.split('/').collect::<Vec<_>>()[..] else {
             return Err(());
         };
+
         let hex = |digits| u64::from_str_radix(digits, 16).map_err(drop);
         Ok(Self {
             offset: match offset.split_once('.') {

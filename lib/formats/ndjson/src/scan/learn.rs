@@ -19,9 +19,11 @@ impl Scanner<'_> {
         let limit = self.bytes.len().min(start + MAX_EDGE_BYTES);
         self.bytes = &self.bytes
             [..memchr::memchr(b'\n', &self.bytes[start..limit]).map_or(limit, |length| start + length)];
+
         let mut keys = Vec::new();
         let mut stale_slots = Vec::new();
         self.pos += usize::from(position.is_in_string);
+
         let (kind, slot) = self.scan_to_value(root, &mut position, &mut keys, &mut stale_slots)?;
         position.is_in_string = kind == ValueKind::String;
         let is_plain = kind != ValueKind::Container && keys.iter().all(|(depth, _)| *depth < MAX_PLAIN_DEPTH);
@@ -29,6 +31,7 @@ impl Scanner<'_> {
         for bit in keys.iter().map(|(depth, name)| cache.key_bit(*depth, name)) {
             key_bits |= if key_bits & bit == 0 { bit } else { UNKNOWN_KEYS };
         }
+
         let edge = Edge {
             slot: slot.map_or(Some(u32::MAX), |slot| slot.try_into().ok())?,
             key_bits,
@@ -52,18 +55,21 @@ impl Scanner<'_> {
             self.expect_object_start().ok()?;
             closers.push(b'}');
         }
+
         loop {
             self.skip_whitespace();
             let Some(&closer) = closers.last() else {
                 let is_at_end = matches!(self.text.as_bytes().get(self.pos), None | Some(b'\n'));
                 return if is_at_end { Some((ValueKind::End, None)) } else { None };
             };
+
             let needs_comma = !std::mem::take(&mut is_first);
             if self.consume_if(closer) {
                 closers.pop();
                 path.truncate(closers.len().saturating_sub(1));
                 continue;
             }
+
             (!needs_comma || self.consume_if(b',')).then_some(())?;
             self.skip_whitespace();
             let mut child = None;
@@ -78,10 +84,12 @@ impl Scanner<'_> {
                 }
                 keys.push((closers.len(), name));
             }
+
             let node = child.map(|(_, node)| node);
             for child in node.iter().flat_map(|node| &node.children) {
                 child.for_each_slot(&mut |slot| stale_slots.push(slot));
             }
+
             let slot = node.and_then(|node| node.slot);
             let first_byte = self.peek()?;
             if !matches!(first_byte, b'{' | b'[') {
@@ -90,6 +98,7 @@ impl Scanner<'_> {
                     slot,
                 ));
             }
+
             if closers.len() >= MAX_DEPTH as usize {
                 return None;
             }
@@ -100,6 +109,7 @@ impl Scanner<'_> {
             if first_byte == b'{' {
                 path.extend(child.map(|(index, _)| index));
             }
+
             closers.push(if first_byte == b'{' { b'}' } else { b']' });
             self.pos += 1;
             is_first = true;

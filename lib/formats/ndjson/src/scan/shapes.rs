@@ -43,6 +43,7 @@ impl<'a> Scanner<'a> {
         if bytes.first() != Some(&b'{') {
             return false;
         }
+
         for (index, key) in keys.iter().enumerate() {
             let mut value = Value::Missing;
             if !is_closed && key.is_prefix_of(&bytes[pos..]) {
@@ -61,16 +62,19 @@ impl<'a> Scanner<'a> {
                     value = scanned_value;
                     pos = self.pos;
                 }
+
                 match bytes.get(pos) {
                     Some(b',') => pos = skip_space(pos + 1),
                     Some(b'}') => is_closed = true,
                     _ => return false,
                 }
             }
+
             if !visit(index, value) {
                 return false;
             }
         }
+
         is_closed && matches!(bytes[pos + 1..], [] | [b'\r'])
     }
 }
@@ -119,6 +123,7 @@ impl Walk {
             {
                 continue;
             }
+
             let Some(value) = rest.get(edge.literal.len()..) else { continue };
             let start = || text.len() - value.len();
             if edge.kind == ValueKind::String {
@@ -131,6 +136,7 @@ impl Walk {
                     }
                     content = &content[BLOCK_BYTES..];
                 };
+
                 // The next edge waits for this end, and the mask of quotes is ready first.
                 let has_escapes = quotes & specials & specials.wrapping_neg() == 0;
                 rest = if has_escapes {
@@ -140,6 +146,7 @@ impl Walk {
                 } else {
                     &content[quotes.trailing_zeros() as usize..]
                 };
+
                 if let Some(slot) = slots.get_mut(edge.slot as usize) {
                     let quoted = &text[start() - 1..=text.len() - rest.len()];
                     *slot = Value::Text(RawString { quoted, has_escapes });
@@ -162,11 +169,13 @@ impl Walk {
                     *slot = simple_value(&text[start()..start() + length]);
                 }
             }
+
             state = edge.target;
             index = edge.target;
             key_union |= edge.key_bits;
             key_sum = key_sum.wrapping_add(edge.key_bits);
         }
+
         *self = Self { pos: text.len() - rest.len(), state, key_union, key_sum };
         is_done
     }
@@ -221,6 +230,7 @@ fn other_value_length(text: &str, start: usize, edge: &Edge) -> Option<usize> {
         (ValueKind::Scalar, first) if first != b'"' => scanner.skip_scalar(first).ok()?,
         _ => return None,
     }
+
     Some(scanner.pos - start)
 }
 
@@ -242,6 +252,7 @@ pub(super) fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
         mask -= 1;
         first_digit = 1;
     }
+
     let mut length = mask.trailing_zeros() as usize;
     if chunk[first_digit] == b'0' && length > first_digit + 1 {
         return None;
@@ -253,6 +264,7 @@ pub(super) fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
             return None;
         }
     }
+
     (!matches!(chunk.get(length)?, b'e' | b'E')).then_some(start + length)
 }
 

@@ -18,6 +18,7 @@ fn errors_report_column_and_kind() {
     assert_eq!(scan_error(r#"{"a":1,}"#), (8, ScanErrorKind::ExpectedKey));
     assert_eq!(scan_error(r#"{"a":[1,]}"#), (9, ScanErrorKind::ExpectedValue));
     assert_eq!(scan_error(r#"{"a":[1 2]}"#), (9, ScanErrorKind::ExpectedCommaInArray));
+
     assert_eq!(scan_error(r#"{"a":NaN}"#), (6, ScanErrorKind::ExpectedValue));
     assert_eq!(scan_error(r#"{"a":-}"#), (7, ScanErrorKind::ExpectedDigit));
     assert_eq!(scan_error(r#"{"a":1.}"#), (8, ScanErrorKind::ExpectedDigit));
@@ -85,6 +86,7 @@ fn the_fast_path_agrees_with_the_general_scanner() {
         r#""a\"b""#,
         "\"\u{1}\"",
     ];
+
     for (value, is_simple) in numbers
         .iter()
         .chain(&keywords)
@@ -107,6 +109,7 @@ fn the_fast_path_agrees_with_the_general_scanner() {
                 fast_end.is_some() || !is_simple || suffix.is_empty(),
                 "{json_text} misses the fast path"
             );
+
             if let Some(end) = fast_end {
                 let general_value = Scanner::from_text(&json_text).scan_value(1).ok();
                 assert_eq!(Some(simple_value(&json_text[..end])), general_value, "{json_text}");

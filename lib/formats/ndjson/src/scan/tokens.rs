@@ -45,10 +45,12 @@ impl Scanner<'_> {
         } else {
             self.skip_digits()?;
         }
+
         if self.peek() == Some(b'.') {
             self.pos += 1;
             self.skip_digits()?;
         }
+
         let has_exponent = matches!(self.peek(), Some(b'e' | b'E'));
         if has_exponent {
             self.pos += 1;
@@ -83,6 +85,7 @@ impl Scanner<'_> {
                 };
             }
         }
+
         while self.peek().is_some_and(|byte| byte.is_ascii_digit()) {
             self.pos += 1;
         }
@@ -113,6 +116,7 @@ impl Scanner<'_> {
                 Some(_) => return self.fail(ScanErrorKind::ControlCharacter),
                 None => return self.fail(ScanErrorKind::UnexpectedEnd),
             }
+
             self.pos = find_special_byte(self.bytes, self.pos);
         }
     }
@@ -142,6 +146,7 @@ impl Scanner<'_> {
             }
             _ => return self.fail_expected(ScanErrorKind::InvalidEscape),
         }
+
         Ok(())
     }
 

@@ -33,6 +33,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     let y_name = series_set.y_name.as_deref().unwrap_or_default();
     let (scale, ticks) = Scale::numeric(min, max, true, 6);
     let description = format!("{y_name} by {x_name}: {} bars", groups.len() * series_names.len());
+
     if *kind == ColumnKind::Time {
         let mut frame = Frame::new(&data.title, &series_names, y_name);
         let y_scale = frame.draw_y_axis(scale, &ticks, PLOT_HEIGHT);
@@ -42,6 +43,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     if groups.len() > MAX_CATEGORIES {
         return Err(Error::TooMany { items: "names of bars", count: groups.len(), max: MAX_CATEGORIES });
     }
+
     let max_label_width = groups.iter().map(|group| text_width(&group.label, 13.0)).fold(0.0, f64::max);
     let is_horizontal = max_label_width + 8.0 > divide_evenly(CHART_WIDTH - 110.0, groups.len());
     if is_horizontal {
@@ -50,6 +52,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         frame.draw_x_name(y_name);
         return Ok(frame.finish(&data.title, &description));
     }
+
     let mut frame = Frame::new(&data.title, &series_names, y_name);
     let y_scale = frame.draw_y_axis(scale, &ticks, PLOT_HEIGHT);
     let group_width = divide_evenly(frame.right - frame.left, groups.len());
@@ -66,6 +69,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         );
         x_labels.push((center, &*group.label, None));
     }
+
     frame.draw_x_axis(x_name, &x_labels);
     Ok(frame.finish(&data.title, &description))
 }
@@ -96,6 +100,7 @@ fn group_bars(series_set: &SeriesSet) -> Result<Vec<BarGroup>> {
                 });
                 groups.len() - 1
             });
+
             let group = &mut groups[group_index];
             if group.bar_values[series_index].is_some() && height.is_some() {
                 return Err(Error::DuplicateValue(format!("{}, {}", group.label, series.name)));
@@ -103,6 +108,7 @@ fn group_bars(series_set: &SeriesSet) -> Result<Vec<BarGroup>> {
             group.bar_values[series_index] = group.bar_values[series_index].or(*height);
         }
     }
+
     if series_set.x_column.1 != ColumnKind::Text {
         groups.sort_by(|a, b| {
             let sort_key = |group: &BarGroup| group.category.axis_value().unwrap_or(f64::MAX);
@@ -123,6 +129,7 @@ fn draw_time_bars(frame: &mut Frame, groups: &[BarGroup], names: &[&str], y_scal
     let x_scale =
         Scale { min: min - interval / 2.0, max: max + interval / 2.0, start: frame.left, end: frame.right };
     let group_width = (x_scale.position(min + interval) - x_scale.position(min)).min(120.0);
+
     for group in groups {
         if let Some(time) = group.category.axis_value() {
             draw_vertical_group(
@@ -135,6 +142,7 @@ fn draw_time_bars(frame: &mut Frame, groups: &[BarGroup], names: &[&str], y_scal
             );
         }
     }
+
     let ticks = scale::time_ticks(min, max, 9);
     let x_labels: Vec<_> = ticks
         .iter()
@@ -159,11 +167,13 @@ fn draw_vertical_group(
             let tip = y_scale.position(*value);
             let y = baseline.min(tip);
             let bar_height = (baseline - tip).abs();
+
             // A bar this low cannot be read off the axis.
             let label = scale::format_number(*value);
             if *value != 0.0 && bar_height < MIN_READABLE_PIXELS && text_width(&label, 13.0) <= bar_width {
                 frame.draw_text((x + bar_width / 2.0, y - 5.0), r#"text-anchor="middle""#, &label);
             }
+
             draw_bar(
                 frame,
                 series_index,
@@ -172,6 +182,7 @@ fn draw_vertical_group(
                 (name, group, *value),
             );
         }
+
         x += bar_width;
     }
 }
@@ -187,10 +198,12 @@ fn draw_horizontal_bars(
     let row_height = (ROW_HEIGHT * 0.55 * to_f64(names.len())).max(ROW_HEIGHT);
     frame.left += max_label_width + 10.0;
     frame.bottom = frame.top + row_height * to_f64(groups.len()) + 4.0;
+
     // Leave space for the value label after the longest bar.
     let x_scale = scale.with_pixel_range(frame.left, frame.right - 70.0);
     frame.draw_x_grid(x_scale, ticks);
     let bar_height = divide_evenly(row_height * 0.72, names.len());
+
     for (row, group) in groups.iter().enumerate() {
         let top = frame.top + row_height * to_f64(row) + 2.0;
         frame.draw_text(
@@ -198,6 +211,7 @@ fn draw_horizontal_bars(
             r#"class="name" text-anchor="end""#,
             &group.label,
         );
+
         let mut y = top + row_height * 0.14;
         for (series_index, (bar, name)) in group.bar_values.iter().zip(names).enumerate() {
             if let Some(value) = bar {
@@ -210,6 +224,7 @@ fn draw_horizontal_bars(
                     ((baseline - tip).abs(), bar_height - if names.len() > 1 { 1.0 } else { 0.0 }),
                     (name, group, *value),
                 );
+
                 if names.len() == 1 || (baseline - tip).abs() < MIN_READABLE_PIXELS {
                     frame.draw_text(
                         (baseline.max(tip) + 6.0, y + bar_height / 2.0 + 4.0),
@@ -218,6 +233,7 @@ fn draw_horizontal_bars(
                     );
                 }
             }
+
             y += bar_height;
         }
     }
@@ -256,6 +272,7 @@ mod tests {
                 Value::Number(1.0),
             ]);
         }
+
         assert_eq!(group_bars(&chart_data.split_series().unwrap()).unwrap().len(), 50_000);
         assert!(chart_data.to_svg(ChartType::Bar).is_ok());
     }

@@ -47,6 +47,7 @@ impl Frame {
             );
             frame.top += 30.0;
         }
+
         let mut x = MARGIN;
         if legend.len() > 1 {
             for (series_index, name) in legend.iter().enumerate() {
@@ -56,6 +57,7 @@ impl Frame {
                     x = MARGIN;
                     frame.top += LINE_HEIGHT;
                 }
+
                 let _ = write!(
                     frame.svg,
                     r#"<rect class="f{series_index}" x="{x:.0}" y="{:.0}" width="14" height="10" rx="2"/>"#,
@@ -65,6 +67,7 @@ impl Frame {
                 x += item_width;
             }
         }
+
         frame.top += if legend.len() > 1 { LINE_HEIGHT + 6.0 } else { 0.0 };
         if !y_name.is_empty() {
             frame.draw_text(
@@ -125,6 +128,7 @@ impl Frame {
                 self.draw_text((*x, self.bottom + 20.0), r#"text-anchor="middle""#, label);
                 next_free_x = x + half_width + 10.0;
             }
+
             if let Some(sublabel) = sublabel {
                 let half_width = text_width(sublabel, 13.0) / 2.0;
                 let x = x.clamp(half_width + 4.0, CHART_WIDTH - half_width - 4.0);
@@ -135,6 +139,7 @@ impl Frame {
                 sublabel_height = 16.0;
             }
         }
+
         self.bottom += 20.0 + sublabel_height;
         self.draw_x_name(name);
     }
@@ -160,6 +165,7 @@ impl Frame {
                 let _ = write!(style, ".f{series_index}{{fill:{colour}}}.l{series_index}{{stroke:{colour}}}");
             }
         }
+
         let title = escape_xml(if title.is_empty() { description } else { title });
         format!(
             "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {CHART_WIDTH} {height:.0}\" width=\"{CHART_WIDTH}\" height=\"{height:.0}\" role=\"img\">\
@@ -200,6 +206,7 @@ pub(crate) fn ellipsize(text: &str, max_width: f64, font_size: f64) -> String {
     if text_width(text, font_size) <= max_width {
         return text.to_owned();
     }
+
     let mut prefix = String::new();
     for c in text.chars() {
         prefix.push(c);
@@ -207,6 +214,7 @@ pub(crate) fn ellipsize(text: &str, max_width: f64, font_size: f64) -> String {
             break;
         }
     }
+
     prefix.pop();
     prefix.trim_end().to_owned() + "…"
 }
@@ -227,6 +235,7 @@ pub fn escape_xml(text: &str) -> String {
             c => escaped_text.push(c),
         }
     }
+
     escaped_text
 }
 

@@ -31,6 +31,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             data.columns.iter().map(|column| &*column.name).collect::<Vec<_>>().join("`, `"),
         ));
     };
+
     let categories_of = |column: usize| {
         axis_categories(data.rows.iter().map(|row| &row[column]).collect(), data.columns[column].kind)
     };
@@ -41,23 +42,27 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             return Err(Error::TooMany { items: "values of a side", count: categories.len(), max: limit });
         }
     }
+
     let cell_values = || data.rows.iter().filter_map(|row| row[value_column].axis_value());
     let (min, max) =
         cell_values().fold((f64::MAX, f64::MIN), |(min, max), value| (min.min(value), max.max(value)));
     if min > max {
         return Err(Error::Empty);
     }
+
     let [column_axis_name, row_axis_name, value_name] =
         [0, 1, value_column].map(|column| &*data.columns[column].name);
     let mut frame = Frame::new(&data.title, &[], "");
     draw_colour_legend(&mut frame, value_name, min, max);
     frame.draw_text((24.0, frame.top + 10.0), "", row_axis_name);
     frame.top += 20.0;
+
     let labels: Vec<_> = y_values.iter().map(|value| ellipsize(&value.label(), 220.0, 13.0)).collect();
     frame.left += labels.iter().map(|label| text_width(label, 13.0)).fold(0.0, f64::max) + 10.0;
     let cell_width = divide_evenly(frame.right - frame.left, x_values.len()).min(80.0);
     let cell_height = (380.0 / to_f64(y_values.len())).clamp(18.0, 44.0);
     frame.bottom = frame.top + cell_height * to_f64(y_values.len());
+
     let mut drawn_cells = HashSet::new();
     for row in &data.rows {
         let cell = (
@@ -69,6 +74,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             let cell_labels = [0, 1].map(|column| ellipsize(&row[column].label(), 260.0, 13.0));
             return Err(Error::DuplicateValue(cell_labels.join(", ")));
         }
+
         let fraction = if max > min { (value - min) / (max - min) } else { 1.0 };
         let x = frame.left + cell_width * to_f64(x);
         let y = frame.top + cell_height * to_f64(y);
@@ -83,6 +89,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             escape_xml(&row[1].label()),
             scale::format_number(value)
         );
+
         let label = scale::format_number(value);
         if text_width(&label, 12.0) + 6.0 < cell_width && cell_height >= 18.0 {
             let text_colour = if fraction > 0.55 { "#14171c" } else { "#fff" };
@@ -92,10 +99,12 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             frame.draw_text((x + cell_width / 2.0, y + cell_height / 2.0 + 4.0), &attributes, &label);
         }
     }
+
     for (index, label) in labels.iter().enumerate() {
         let y = frame.top + cell_height * (to_f64(index) + 0.5) + 4.5;
         frame.draw_text((frame.left - 8.0, y), r#"class="name" text-anchor="end""#, label);
     }
+
     draw_column_axis(&mut frame, &data.columns[0], &x_values, cell_width);
     let description = format!(
         "{value_name} by {column_axis_name} and {row_axis_name}, {} to {}",
@@ -142,6 +151,7 @@ fn axis_categories(mut values: Vec<&Value>, kind: ColumnKind) -> Vec<Value> {
             sort_key(a).total_cmp(&sort_key(b))
         }),
     }
+
     values.dedup();
     let times: Vec<_> = values
         .iter()
@@ -150,9 +160,11 @@ fn axis_categories(mut values: Vec<&Value>, kind: ColumnKind) -> Vec<Value> {
             _ => None,
         })
         .collect();
+
     let interval = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).min().unwrap_or_default();
     let is_regular =
         interval > 0 && times.windows(2).all(|pair| pair[1].saturating_sub(pair[0]) % interval == 0);
+
     match (times.first(), times.last()) {
         (Some(first), Some(last)) if is_regular && times.len() == values.len() => {
             let filled_times = std::iter::successors(Some(*first), |time| {
@@ -173,6 +185,7 @@ fn draw_colour_legend(frame: &mut Frame, name: &str, min: f64, max: f64) {
         frame.draw_text((x, frame.top + 12.0), if text == label { r#"class="name""# } else { "" }, text);
         x += text_width(text, 13.0) + 12.0;
     }
+
     let gradient_width = 200.0;
     frame.svg.push_str(r#"<linearGradient id="scale">"#);
     for index in 0..GRADIENT_STOPS.len() {
@@ -180,6 +193,7 @@ fn draw_colour_legend(frame: &mut Frame, name: &str, min: f64, max: f64) {
         let _ =
             write!(frame.svg, r#"<stop offset="{fraction}" stop-color="{}"/>"#, gradient_colour(fraction));
     }
+
     let _ = write!(
         frame.svg,
         r#"</linearGradient><rect fill="url(#scale)" x="{x:.1}" y="{:.1}" width="{gradient_width}" height="12"/>"#,

@@ -17,6 +17,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     if *kind == ColumnKind::Text {
         return Err(Error::TextAxis(x_name.clone()));
     }
+
     let Some((y_min, y_max)) = series_set.value_range() else { return Err(Error::Empty) };
     let series_names: Vec<_> = series_set.series.iter().map(|series| &*series.name).collect();
     let peak = |series: &Series| series.points.iter().filter_map(|(_, y)| *y).fold(0.0, f64::max);
@@ -25,6 +26,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     let y_name = series_set.y_name.as_deref().unwrap_or_default();
     let y_name = if log_axis.is_some() { format!("{y_name} (log scale)") } else { y_name.to_owned() };
     let mut frame = Frame::new(&data.title, &series_names, y_name.trim_start());
+
     let (scale, ticks) =
         log_axis.map_or_else(|| Scale::numeric(y_min, y_max, false, 6), |axis| axis.scale(y_min, y_max));
     let y_scale = frame.draw_y_axis(scale, &ticks, PLOT_HEIGHT);
@@ -36,6 +38,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     if x_min > x_max {
         return Err(Error::Empty);
     }
+
     let x_scale = Scale { min: x_min, max: x_max, start: frame.left + 8.0, end: frame.right - 12.0 };
     let ticks = match kind {
         ColumnKind::Time => scale::time_ticks(x_min, x_max, 9),
@@ -44,11 +47,13 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     let x_labels = ticks.iter().filter(|tick| (x_min..=x_max).contains(&tick.value));
     let x_labels: Vec<_> =
         x_labels.map(|tick| (x_scale.position(tick.value), &*tick.label, tick.sublabel.as_deref())).collect();
+
     let has_markers = x_values().count() <= MAX_MARKED_POINTS;
     for (series_index, series) in series_set.series.iter().enumerate() {
         let y_position = |y| y_scale.position(log_axis.map_or(y, |axis| axis.project(y)));
         draw_series(&mut frame, series_index, series, x_scale, y_position, has_markers);
     }
+
     let axis_title = if *kind == ColumnKind::Time { format!("{x_name} (UTC)") } else { x_name.clone() };
     frame.draw_x_axis(&axis_title, &x_labels);
     let description = format!(
@@ -72,6 +77,7 @@ fn draw_series(
     let mut points: Vec<_> =
         series.points.iter().filter_map(|(x, y)| Some((x.axis_value()?, x, *y))).collect();
     points.sort_by(|a, b| a.0.total_cmp(&b.0));
+
     let mut segments: Vec<Vec<(f64, f64)>> = vec![Vec::new()];
     for (x, _, y) in &points {
         match (y, segments.last_mut()) {
@@ -79,6 +85,7 @@ fn draw_series(
             _ => segments.push(Vec::new()),
         }
     }
+
     for segment in segments.iter().filter(|segment| !segment.is_empty()) {
         let mut path = String::new();
         for (index, (x, y)) in downsample(segment).iter().enumerate() {
@@ -90,6 +97,7 @@ fn draw_series(
         }
         let _ = write!(frame.svg, r#"<path class="line l{series_index}" d="{path}"/>"#);
     }
+
     if has_markers {
         for (x, label, y) in &points {
             let Some(y) = y else { continue };
@@ -121,6 +129,7 @@ fn downsample(points: &[(f64, f64)]) -> Vec<(f64, f64)> {
             }
         }
     }
+
     sampled_points
 }
 

@@ -30,6 +30,7 @@ pub(crate) fn chart_page(data: &ChartData, svg: &str) -> String {
     for column in &data.columns {
         let _ = write!(table, "<th scope=\"col\"{}>{}</th>", class(column), escape_xml(&column.name));
     }
+
     table.push_str("</tr></thead><tbody>\n");
     for row in data.rows.iter().take(MAX_TABLE_ROWS) {
         table.push_str("<tr>");
@@ -38,11 +39,13 @@ pub(crate) fn chart_page(data: &ChartData, svg: &str) -> String {
         }
         table.push_str("</tr>\n");
     }
+
     let summary = match data.len() {
         1 => "1 row".to_owned(),
         total if total > MAX_TABLE_ROWS => format!("{MAX_TABLE_ROWS} of {total} rows"),
         total => format!("{total} rows"),
     };
+
     let title = if data.title.is_empty() { "Rows" } else { &data.title };
     let body = format!(
         "{svg}<details><summary>{summary}</summary>\n\

@@ -39,6 +39,7 @@ impl Scale {
             (min, max) =
                 if include_zero { (min.min(0.0), max.max(padding)) } else { (min - padding, max + padding) };
         }
+
         let step = nice_step((max - min) / to_f64(tick_count));
         let first_multiple = (min / step + 1e-9).floor();
         let last_multiple = (max / step - 1e-9).ceil();
@@ -49,6 +50,7 @@ impl Scale {
             ticks.push(multiple * step);
             multiple += 1.0;
         }
+
         let labels = format_tick_labels(&ticks, step);
         let tick = |(value, label)| Tick { value, label, sublabel: None };
         (scale, ticks.into_iter().zip(labels).map(tick).collect())
@@ -127,6 +129,7 @@ fn format_tick_labels(ticks: &[f64], step: f64) -> Vec<String> {
             .map(|tick| if *tick == 0.0 { "0".to_owned() } else { format!("{tick:.2e}") })
             .collect();
     }
+
     // Numbers of up to four digits get no prefix.
     let is_unit_suitable = |unit: f64| max_abs >= if unit > 1e3 { unit } else { 1e4 };
     let (unit, prefix) =
@@ -166,6 +169,7 @@ pub fn group_thousands(text: &str) -> String {
         }
         grouped_digits.push(digit);
     }
+
     grouped_digits + fraction
 }
 
@@ -195,6 +199,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
         .chain([12 * 3600])
         .chain(day_intervals_secs)
         .map(|seconds| seconds * SECOND_US);
+
     let mut tick_times = Vec::new();
     if let Some(step) = fixed_steps.into_iter().find(|step| *step >= min_step) {
         // Weeks start on Monday, but the Unix epoch was a Thursday.
@@ -207,6 +212,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
             }
             tick_time += step;
         }
+
         let time_of_day_range = if step < 60 * SECOND_US { 11..19 } else { 11..16 };
         return label_time_ticks(
             &tick_times,
@@ -220,6 +226,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
             |text| if step < time::MICROS_PER_DAY { text[..10].to_owned() } else { text[..4].to_owned() },
         );
     }
+
     let step_months = (min_step / (30 * time::MICROS_PER_DAY)).max(1);
     let step_months = [1, 3, 6, 12, 24, 60, 120, 240, 600, 1200, 6000]
         .into_iter()
@@ -227,6 +234,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
         .unwrap_or(12_000);
     let mut start_timestamp = String::new();
     time::write_rfc3339(start, &mut start_timestamp);
+
     let first_month = start_timestamp[..4].parse::<i64>().unwrap_or(1970) * 12 / step_months * step_months;
     for month in (first_month..first_month + 12 * 10_000).step_by(usize::try_from(step_months).unwrap_or(1)) {
         let Some(day_intervals_secs) =
@@ -242,6 +250,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
             tick_times.push(tick_time);
         }
     }
+
     label_time_ticks(
         &tick_times,
         |start_timestamp| start_timestamp[..if step_months < 12 { 7 } else { 4 }].to_owned(),
@@ -300,6 +309,7 @@ mod tests {
                 .map(|tick| (tick.label, tick.sublabel))
                 .collect::<Vec<_>>()
         };
+
         let day = |text: &str| Some(text.to_owned());
         assert_eq!(
             ticks("2026-01-01T22:10:00Z", "2026-01-02T01:20:00Z"),
@@ -309,6 +319,7 @@ mod tests {
                 ("01:00".to_owned(), None)
             ]
         );
+
         let labels = |from, to| ticks(from, to).into_iter().map(|(label, _)| label).collect::<Vec<_>>();
         assert_eq!(
             labels("2026-01-01T00:00:00Z", "2026-01-05T00:00:00Z"),
@@ -318,6 +329,7 @@ mod tests {
             labels("2025-11-15T00:00:00Z", "2026-04-15T00:00:00Z"),
             ["2025-12", "2026-01", "2026-02", "2026-03", "2026-04"]
         );
+
         assert_eq!(labels("2001-06-01T00:00:00Z", "2020-01-01T00:00:00Z"), ["2005", "2010", "2015", "2020"]);
         // Weekly ticks fall on Mondays.
         assert_eq!(
@@ -337,6 +349,7 @@ mod tests {
         ] {
             assert_eq!(format_number(value), expected);
         }
+
         for (text, expected) in [
             ("1234", "1234"),
             ("-1234567", "−1\u{202f}234\u{202f}567"),
@@ -345,6 +358,7 @@ mod tests {
         ] {
             assert_eq!(group_thousands(text), expected);
         }
+
         assert_eq!(format_time(0), "1970-01-01");
         assert_eq!(format_time(90 * 60 * SECOND_US), "1970-01-01 01:30");
     }

@@ -33,6 +33,7 @@ impl ChartData {
                 .filter(move |(index, column)| *index != x_index && column.kind == kind)
                 .map(|(index, _)| index)
         };
+
         let value_columns: Vec<_> = other_columns(ColumnKind::Number).collect();
         let group_columns: Vec<_> = other_columns(ColumnKind::Text).collect();
         if value_columns.is_empty() {
@@ -40,6 +41,7 @@ impl ChartData {
                 self.columns.get(x_index).map_or_default(|column| column.name.clone()),
             ));
         }
+
         let mut series: Vec<Series> = Vec::new();
         let mut last_series = vec![0; value_columns.len()];
         for row in &self.rows {
@@ -52,6 +54,7 @@ impl ChartData {
                     (false, 1) => group.clone(),
                     (false, _) => format!("{group} · {title}"),
                 };
+
                 // Try the series of the previous row before searching.
                 if series.get(*series_index).is_none_or(|series| series.name != name) {
                     *series_index =
@@ -62,13 +65,16 @@ impl ChartData {
                 }
                 series[*series_index].points.push((row[x_index].clone(), row[*value_column].axis_value()));
             }
+
             if series.len() > 1000 {
                 break;
             }
         }
+
         if series.len() > MAX_SERIES {
             return Err(Error::TooMany { items: "series", count: series.len(), max: MAX_SERIES });
         }
+
         let x_column = (self.columns[x_index].name.clone(), self.columns[x_index].kind);
         let y_name =
             if value_columns.len() == 1 { Some(self.columns[value_columns[0]].name.clone()) } else { None };

@@ -25,6 +25,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     else {
         return Err(Error::MissingSpanColumns);
     };
+
     let kind_column = text_columns.next();
     let all_times = || {
         data.rows
@@ -39,6 +40,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     if earliest_time > latest_time {
         return Err(Error::Empty);
     }
+
     let mut names = Vec::new();
     let mut kinds = Vec::new();
     let mut spans = Vec::new();
@@ -51,6 +53,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         let kind = intern(&mut kinds, kind);
         spans.push((row, kind, starts_at, ends_at));
     }
+
     for (items, count, max) in
         [("names", names.len(), MAX_ROWS), ("kinds", kinds.len(), crate::plot::series::MAX_SERIES)]
     {
@@ -58,12 +61,14 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             return Err(Error::TooMany { items, count, max });
         }
     }
+
     let legend: Vec<_> = kinds.iter().map(String::as_str).collect();
     let mut frame = Frame::new(&data.title, &legend, "");
     let max_label_width =
         names.iter().map(|row_name| text_width(&ellipsize(row_name, 260.0, 13.0), 13.0)).fold(0.0, f64::max);
     frame.left += max_label_width + 10.0;
     frame.bottom = frame.top + ROW_HEIGHT * to_f64(names.len()) + 4.0;
+
     let padding = if latest_time <= earliest_time { 1e6 } else { 0.0 };
     let x_scale = Scale {
         min: earliest_time,
@@ -71,6 +76,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         start: frame.left,
         end: frame.right - MIN_BAR_WIDTH,
     };
+
     let ticks = scale::time_ticks(earliest_time, latest_time + padding, 9);
     frame.draw_x_grid(x_scale, &ticks);
     for (row, row_name) in names.iter().enumerate() {
@@ -81,6 +87,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             &ellipsize(row_name, 260.0, 13.0),
         );
     }
+
     for (row, kind, starts_at, ends_at) in spans {
         let x = x_scale.position(starts_at);
         let y = frame.top + ROW_HEIGHT * to_f64(row) + 4.0;
@@ -94,6 +101,7 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
             ROW_HEIGHT - 8.0
         );
     }
+
     let day = ticks.iter().find_map(|tick| tick.sublabel.as_deref()).unwrap_or_default();
     frame.draw_x_name(format!("{day} (UTC)").trim());
     let description = format!("{} bars of {} names over time", data.len(), names.len());
@@ -125,11 +133,13 @@ mod tests {
         let mut push = |task: &str, state: &str, from: Value, to: Value| {
             chart_data.push(vec![Value::Text(task.into()), Value::Text(state.into()), from, to]);
         };
+
         let time = |seconds: i64| Value::Time(seconds * 1_000_000);
         push("a", "failed", time(0), time(10));
         push("a", "running", time(20), Value::Null);
         push("b", "queued", Value::Null, Value::Null);
         push("c", "done", time(5), time(100));
+
         let svg = chart_data.to_svg(ChartType::Span).unwrap();
         let tooltips: Vec<_> =
             svg.split("<title>").skip(2).filter_map(|rest| rest.split("</title>").next()).collect();

@@ -22,6 +22,7 @@ pub(crate) fn decode_blocks(bytes: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
             _ => {}
         }
     }
+
     if blocks.is_empty() { Err(Error::NotAKey) } else { Ok(blocks) }
 }
 
@@ -54,6 +55,7 @@ fn decode_block<'a>(
                 _ => Ok(content),
             };
         }
+
         if in_headers {
             if line.is_empty() {
                 in_headers = false;
@@ -70,6 +72,7 @@ fn decode_block<'a>(
             base64_text.push_str(line);
         }
     }
+
     armour_error(begin_line, "the block has no end")
 }
 

@@ -124,6 +124,7 @@ fn parse_key(packets: &[Packet]) -> Result<Key, Error> {
         };
         components.push((component, Vec::new()));
     }
+
     Ok(assemble_key(&primary_key, components))
 }
 
@@ -141,6 +142,7 @@ fn assemble_key(primary: &KeyPacket, components: Vec<(Component, Vec<Signature>)
         user_ids: Vec::new(),
         subkeys: Vec::new(),
     };
+
     let mut direct_validity = None;
     let mut user_id_validity: Option<(u64, u64)> = None;
     for (component, signatures) in components {
@@ -159,6 +161,7 @@ fn assemble_key(primary: &KeyPacket, components: Vec<(Component, Vec<Signature>)
                 {
                     continue;
                 }
+
                 key.user_ids.push(name);
                 if let Some(Signature { created_at, key_validity_secs: Some(validity), .. }) =
                     newest_certification
@@ -182,6 +185,7 @@ fn assemble_key(primary: &KeyPacket, components: Vec<(Component, Vec<Signature>)
             }
         }
     }
+
     let validity = direct_validity.or(user_id_validity.map(|(_, validity)| validity));
     key.expires_at = validity.map(|seconds| primary.created_at + seconds);
     key
@@ -289,6 +293,7 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
         let user = packet(USER_ID_TAG, b"a");
         assert_eq!(expiration(std::slice::from_ref(&key)), None);
         assert_eq!(expiration(&[key.clone(), user.clone(), signature(0x13, 1000, 60)]), Some(1060));
+
         let extended_key_packets =
             [key.clone(), user.clone(), signature(0x13, 2000, 5000), signature(0x13, 1000, 60)];
         assert_eq!(expiration(&extended_key_packets), Some(6000));
@@ -296,6 +301,7 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
             expiration(&[key.clone(), user.clone(), signature(0x13, 1000, 60), signature(0x13, 2000, 0)]),
             None
         );
+
         let directly_signed_packets =
             [key, signature(DIRECT_KEY_SIGNATURE, 1500, 99), user, signature(0x13, 2000, 0)];
         assert_eq!(expiration(&directly_signed_packets), Some(1099));
@@ -310,6 +316,7 @@ I8kWVkXU6vFOi+HWvv/ira7ofJu16NnoUkhclkUrk0mXubZvyl4GBg==
             is_revoked: false,
             can_sign,
         };
+
         let key = parse_keys(&public_key(1)).unwrap().remove(0);
         let signing_expiry =
             |expires_at, subkeys| Key { expires_at, subkeys, ..key.clone() }.signing_expires_at();

@@ -30,6 +30,7 @@ pub(crate) fn parse_packets(bytes: &[u8]) -> Result<Vec<Packet<'_>>, Error> {
         packets.push(Packet { offset, tag, body });
         offset = start + length;
     }
+
     Ok(packets)
 }
 
@@ -40,6 +41,7 @@ fn parse_header(bytes: &[u8]) -> Option<(u8, usize, usize)> {
     if first_octet & 0x80 == 0 {
         return None;
     }
+
     if first_octet & 0x40 == 0 {
         let length_octets = match first_octet & 3 {
             0 => 1,
@@ -50,6 +52,7 @@ fn parse_header(bytes: &[u8]) -> Option<(u8, usize, usize)> {
         let length = bytes.get(1..=length_octets)?.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
         return Some(((first_octet >> 2) & 0xF, 1 + length_octets, length));
     }
+
     let (length_octets, length) = parse_length(&bytes[1..])?;
     // A first octet from 224 to 254 marks a partial body length.
     let is_partial = (224..255).contains(bytes.get(1)?);

@@ -36,6 +36,7 @@ impl Signature {
                 ..Self::default()
             });
         }
+
         // Version 6 uses four octets for the length of a subpacket area.
         let length_octets = match version {
             4 | 5 => 2,
@@ -66,8 +67,10 @@ impl Signature {
                 33 => self.issuer_fingerprint = body.get(1..).map(<[u8]>::to_vec),
                 _ => {}
             }
+
             bytes = &bytes[end..];
         }
+
         Some(())
     }
 

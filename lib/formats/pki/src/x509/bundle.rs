@@ -38,6 +38,7 @@ impl Bundle {
         for block in &blocks {
             bundle.add(block);
         }
+
         let has_label = |part: &str| blocks.iter().any(|block| block.label.contains(part));
         if !bundle.certificates.is_empty() {
             Ok(bundle)

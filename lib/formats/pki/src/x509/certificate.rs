@@ -75,6 +75,7 @@ impl Certificate {
         };
         let has_extension = |oid| certificate.extensions().iter().any(|extension| extension.oid == oid);
         let (dns_names, ip_addresses) = subject_alt_names(&certificate);
+
         Ok(Self {
             der: der.to_vec(),
             subject: certificate.subject().to_string(),
@@ -167,6 +168,7 @@ pub(crate) fn names_and_addresses(general_names: &[GeneralName]) -> (Vec<String>
             _ => {}
         }
     }
+
     (names, addresses)
 }
 

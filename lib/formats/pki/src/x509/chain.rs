@@ -23,6 +23,7 @@ impl Chain {
             }
             next += 1;
         }
+
         Self { certificates, unrelated: others }
     }
 
@@ -138,6 +139,7 @@ mod tests {
             assert!(chain.unrelated().len() == 2 && chain.unrelated().contains(&namesake.certificate));
             parties.rotate_left(1);
         }
+
         assert!(matches!(chain_of(&stranger, &[&leaf, &middle]), Err(Error::KeyMismatch)));
     }
 

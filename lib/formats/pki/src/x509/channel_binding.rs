@@ -12,6 +12,7 @@ pub fn end_point_hash(der: &[u8]) -> Option<Vec<u8>> {
         Ok(SignatureAlgorithm::RSASSA_PSS(parameters)) => parameters.hash_algorithm_oid().to_id_string(),
         _ => certificate.signature_algorithm.algorithm.to_id_string(),
     };
+
     // Each arm has the identifiers for RSA, for ECDSA, and of the hash function itself.
     Some(match &*oid {
         "1.2.840.113549.1.1.4"

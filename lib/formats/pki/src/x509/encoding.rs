@@ -20,6 +20,7 @@ pub struct Block {
 pub fn blocks(content: &[u8]) -> Vec<Block> {
     let mut found = Vec::new();
     let mut rest = content;
+
     // The tag of a sequence is also the digit 0, but text has neither the tag of an integer nor that of an identifier.
     for (element, encoded) in elements(content) {
         if element.tag() != Tag::Sequence || !encoded.iter().any(|byte| matches!(byte, 2 | 6)) {
@@ -28,6 +29,7 @@ pub fn blocks(content: &[u8]) -> Vec<Block> {
         found.push(Block { label: String::new(), der: encoded.to_vec() });
         rest = &rest[encoded.len()..];
     }
+
     let text = files::text::decode_text_lossy(rest);
     if has_blocks_in_another_encoding(rest, &text) {
         found.push(Block { label: "CERTIFICATE".to_owned(), der: Vec::new() });

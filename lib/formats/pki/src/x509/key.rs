@@ -157,6 +157,7 @@ impl PublicKey {
             Ok(x509_parser::public_key::PublicKey::RSA(key)) => Some(key.modulus.trim_prefix(&[0]).len() * 8),
             _ => None,
         };
+
         Some(Self {
             der: der.to_vec(),
             algorithm: fields(der).next()?.0.data.to_vec(),

@@ -44,6 +44,7 @@ pub fn kubeconfig_certificates(text: &str) -> Result<Vec<KubeconfigEntry>, Vec<P
             let Some(entries) = keys.get(list_key) else { continue };
             has_section = true;
             let entries = entries.list(|entry| entry.mapping()?.get(item_key)?.mapping());
+
             for mut entry in entries.unwrap_or_default() {
                 // As in kubectl, embedded data takes precedence over the file.
                 let certificate = match entry.get(data_key) {
@@ -59,10 +60,12 @@ pub fn kubeconfig_certificates(text: &str) -> Result<Vec<KubeconfigEntry>, Vec<P
                 }));
             }
         }
+
         if !has_section {
             root.report("not a kubeconfig: it has neither clusters nor users");
         }
     }
+
     if problems.is_empty() { Ok(certificate_entries) } else { Err(problems.into_sorted()) }
 }
 
@@ -98,6 +101,7 @@ mod tests {
                 ("users[1].user.client-certificate", 13)
             ]
         );
+
         assert!(
             matches!(&entries[1].source, CertificateSource::Embedded(certs) if certs[0].dns_names == ["admin"])
         );

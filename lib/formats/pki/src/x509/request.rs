@@ -38,6 +38,7 @@ impl ServerRequest {
         let info = &request.certification_request_info;
         let names = alternative_names(info)?;
         let (dns_names, ip_addresses) = names_and_addresses(names);
+
         let common_name = info.subject.iter_common_name().next()?.as_str().ok()?.to_owned();
         let organization = info.subject.iter_organization().next()?.as_str().ok()?.to_owned();
         let is_whole = info.subject.iter_attributes().count() == 2

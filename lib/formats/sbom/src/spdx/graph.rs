@@ -33,6 +33,7 @@ pub(super) fn read(document: &Value) -> InputDocument {
             _ => {}
         }
     }
+
     input_document
 }
 
@@ -45,10 +46,12 @@ fn parse_package(element: &Value) -> Package {
     } else {
         Some(package_url)
     };
+
     let purpose = match element["software_primaryPurpose"].as_str().unwrap_or_default() {
         "operatingSystem" => "OPERATING-SYSTEM".to_owned(),
         purpose => purpose.to_uppercase(),
     };
+
     Package {
         id: string_field(element, "spdxId"),
         name: string_field(element, "name"),

@@ -97,6 +97,7 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
         };
         properties.into_iter().map(to_annotation).collect()
     };
+
     let package_list = &bom.list;
     let target = Package {
         id: "SPDXRef-Target".to_owned(),
@@ -106,6 +107,7 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
         annotations: annotations(component::image_properties(bom)),
         ..base_package()
     };
+
     let os = package_list.distro.as_deref().map(|distro| {
         let (name, version) = release::split_release(distro);
         Package {
@@ -116,6 +118,7 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
             ..base_package()
         }
     });
+
     let packages = bom.packages.iter().enumerate().map(|(index, package)| Package {
         id: format!("SPDXRef-Package-{index}"),
         name: package.name.clone(),
@@ -133,6 +136,7 @@ pub fn write(bom: &Bom, created: Option<&str>) -> Vec<u8> {
         annotations: annotations(component::package_properties(package)),
         ..base_package()
     });
+
     let packages: Vec<_> = std::iter::once(target).chain(os).chain(packages).collect();
     let relationships = packages.iter().enumerate().map(|(index, package)| Relationship {
         spdx_element_id: if index == 0 { "SPDXRef-DOCUMENT" } else { "SPDXRef-Target" }.to_owned(),
@@ -203,6 +207,7 @@ fn build_bom(input: InputDocument) -> Bom {
             .filter(|relationship| relationship.relationship_type == "DESCRIBES")
             .map(|relationship| relationship.related_spdx_element),
     );
+
     described_ids.dedup();
     // A document that describes several packages has no single subject.
     let subject = match described_ids.as_slice() {
@@ -213,6 +218,7 @@ fn build_bom(input: InputDocument) -> Bom {
     let target = packages.iter().find(is_target);
     let (layers, unread_files, harmless_files) =
         component::parse_image_properties(&target.map_or_default(Package::properties));
+
     let os = packages.iter().find(|package| package.is_operating_system());
     let digest = target.map(|target| target.version_info.clone()).filter(|digest| digest.starts_with("sha"));
     let mut package_list = PackageList {
@@ -223,6 +229,7 @@ fn build_bom(input: InputDocument) -> Bom {
         harmless: harmless_files,
         ..PackageList::default()
     };
+
     let mut package_records = Vec::new();
     for package in &packages {
         let Some(url) = package.purl() else {
@@ -235,6 +242,7 @@ fn build_bom(input: InputDocument) -> Bom {
             }
             continue;
         };
+
         let declared_package = DeclaredPackage {
             purl: &url,
             name: package.name.clone(),
@@ -244,6 +252,7 @@ fn build_bom(input: InputDocument) -> Bom {
             distro: package_list.distro.as_deref(),
             layers: &layers,
         };
+
         match declared_package.to_package() {
             Ok(package) => package_records.push(package),
             // Other tools list the image or project itself as a package.
@@ -253,6 +262,7 @@ fn build_bom(input: InputDocument) -> Bom {
             }
         }
     }
+
     component::fill_implicit_fields(&mut package_records, &creation_info.creators.join(" "));
     let mut bom = Bom { packages: package_records, list: package_list };
     bom.sort_and_count();

@@ -17,6 +17,7 @@ pub(super) fn read(text: &str) -> InputDocument {
         if line.starts_with('#') {
             continue;
         }
+
         let Some((tag, value)) = line.split_once(':') else { continue };
         let mut tag_value = value.trim().to_owned();
         if let Some(multiline_text) = tag_value.strip_prefix("<text>") {
@@ -27,6 +28,7 @@ pub(super) fn read(text: &str) -> InputDocument {
             }
             multiline_text.split("</text>").next().unwrap_or_default().clone_into(&mut tag_value);
         }
+
         match tag.trim() {
             "DocumentName" => input_document.name = tag_value,
             "Creator" => input_document.creation_info.creators.push(tag_value),
@@ -52,6 +54,7 @@ pub(super) fn read(text: &str) -> InputDocument {
             }
         }
     }
+
     input_document
 }
 

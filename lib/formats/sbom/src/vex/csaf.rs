@@ -35,6 +35,7 @@ pub(crate) fn read_statements(document: &Value) -> Vec<Statement> {
             let candidates = groups.chain([id]).filter_map(|key| reasons.get(key));
             candidates.max().map(|(_, reason)| reason.clone())
         };
+
         for (name, status) in PRODUCT_STATUSES {
             let mut products_by_reason: BTreeMap<Option<String>, Vec<Product>> = BTreeMap::new();
             for id in array_field(&vulnerability["product_status"], name).iter().filter_map(Value::as_str) {
@@ -42,6 +43,7 @@ pub(crate) fn read_statements(document: &Value) -> Vec<Statement> {
                     products_by_reason.entry(reason_for(id)).or_default().push(product.clone());
                 }
             }
+
             statements.extend(products_by_reason.into_iter().map(|(reason, products)| Statement {
                 names: names.clone(),
                 products,
@@ -51,6 +53,7 @@ pub(crate) fn read_statements(document: &Value) -> Vec<Statement> {
             }));
         }
     }
+
     statements
 }
 
@@ -80,6 +83,7 @@ fn reasons_by_id(vulnerability: &Value) -> HashMap<&str, (usize, String)> {
             reasons.insert(id, (index, reason));
         }
     }
+
     reasons
 }
 
@@ -93,6 +97,7 @@ fn products_by_id(tree: &Value) -> HashMap<String, Product> {
     for branch in array_field(tree, "branches") {
         collect_branch(branch, None, &mut products);
     }
+
     for relationship in array_field(tree, "relationships") {
         let lookup = |name: &str| products.get(relationship[name].as_str()?).cloned();
         let parent = lookup("relates_to_product_reference").unwrap_or_default();
@@ -133,6 +138,7 @@ fn add_product(product: &Value, version: Option<&Value>, products: &mut HashMap<
         }
         _ => Some(url),
     };
+
     let hashes = array_field(helper, "hashes").iter().flat_map(|hashes| array_field(hashes, "file_hashes"));
     let sha256 =
         hashes.filter(|hash| hash["algorithm"] == "sha256").find_map(|hash| string_field(hash, "value"));

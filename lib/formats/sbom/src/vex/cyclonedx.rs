@@ -72,9 +72,11 @@ fn parse_statement(
         "exploitable" => Status::Affected,
         _ => Status::UnderInvestigation,
     };
+
     let aliases =
         array_field(vulnerability, "references").iter().filter_map(|reference| string_field(reference, "id"));
     let is_waived = matches!(status, Status::NotAffected | Status::Fixed);
+
     Some(Statement {
         names: string_field(vulnerability, "id").into_iter().chain(aliases).collect(),
         products: array_field(vulnerability, "affects")
@@ -105,6 +107,7 @@ fn affected_products(target: &Value, components: &HashMap<String, String>, is_wa
     if versions.is_empty() || !is_waived {
         return vec![Product::named(name)];
     }
+
     let unaffected_versions = versions.iter().filter(|version| version["status"] == "unaffected");
     unaffected_versions
         .filter_map(|version| with_version(&name, version["version"].as_str()?))

@@ -56,10 +56,12 @@ impl Product {
             keys.dedup();
             return keys.into_iter().map(|key| (None, key)).collect();
         }
+
         let subcomponents = self.subcomponents.iter().enumerate();
         let keys = subcomponents.flat_map(|(i, subcomponent)| {
             subcomponent.names.iter().map(move |name| (Some(i), product_key(name)))
         });
+
         // An image cannot be a subcomponent.
         keys.filter(|(_, key)| !key.is_empty()).collect()
     }
@@ -108,6 +110,7 @@ impl Product {
         let embeds_dependencies = |package: &&Package| {
             matches!(package.kind, PackageType::Golang | PackageType::Cargo | PackageType::Maven)
         };
+
         let files: HashSet<&str> = containers.iter().map(|package| package.location.as_str()).collect();
         let is_contained = |location: &String| {
             let archives = location.match_indices("!/").map(|(end, _)| &location[..end]);
@@ -137,6 +140,7 @@ impl Product {
         if let (Some(hash), Some(_)) = (&self.sha256, digest) {
             return matches_digest(&format!("sha256:{hash}"));
         }
+
         self.names.iter().any(|name| match name.parse::<Purl>() {
             Ok(purl) if purl.kind == "oci" || purl.kind == "docker" => {
                 let tag = purl.version.as_deref().filter(|version| !version.contains(':'));
@@ -177,6 +181,7 @@ fn matches_repository(purl: &Purl, tag: Option<&str>, target: &str) -> bool {
     } else {
         format!("{}/{}", purl.namespace, purl.name)
     };
+
     let with_tag =
         |repository: &str| tag.map_or_else(|| repository.to_owned(), |tag| format!("{repository}:{tag}"));
     match purl.qualifier("repository_url").map(|url| strip_scheme(url).trim_end_matches('/')) {
@@ -233,6 +238,7 @@ fn matches_purl(declared: &Purl, actual: &Purl, package: &Package) -> bool {
         }
         _ => actual,
     };
+
     purl_key(declared) == purl_key(actual)
         && declared.version.as_deref().is_none_or(|declared_version| {
             actual.version.as_deref().map(version) == Some(version(declared_version))

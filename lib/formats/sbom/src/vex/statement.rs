@@ -75,6 +75,7 @@ impl Vex {
                 }
             },
         };
+
         let context = document["@context"].as_str().unwrap_or_default();
         let mut statements = if context.starts_with("https://openvex.dev/ns") {
             openvex::read_statements(document)?
@@ -87,6 +88,7 @@ impl Vex {
         } else {
             return Err(Error::UnknownFormat);
         };
+
         // The newest statement wins. The sort is stable, so on a tie the later one in the document wins.
         statements.sort_by_cached_key(Statement::timestamp_micros);
         Ok(Self::from_statements(statements))
@@ -106,6 +108,7 @@ impl Vex {
                 }
             }
         }
+
         let mut vulnerability_ids: HashMap<String, Vec<usize>> = HashMap::new();
         for (names, id) in ids_by_names {
             for name in names {
@@ -190,6 +193,7 @@ mod tests {
             let package = format!("pkg:deb/debian/libssl{package}");
             serde_json::json!({"vulnerability": {"name": cve}, "products": [{"@id": package}], "status": "fixed"})
         };
+
         let document = |statements: Vec<Value>| {
             let document_json =
                 serde_json::json!({"@context": "https://openvex.dev/ns/v0.2.0", "statements": statements});
@@ -197,6 +201,7 @@ mod tests {
         };
         assert_eq!(candidate_count(&document((0..1000).map(|number| statement(number, 3)).collect())), 1);
         assert_eq!(candidate_count(&document((0..1000).map(|number| statement(464, number)).collect())), 1);
+
         let parts: Vec<_> = (0..1000).map(|number| format!("pkg:deb/debian/libssl{number}")).collect();
         let image_statement = serde_json::json!({"vulnerability": {"name": "CVE-2023-0464"}, "status": "fixed",
             "products": [{"@id": "pkg:oci/app", "subcomponents": parts.iter().map(|part| serde_json::json!({"@id": part})).collect::<Vec<_>>()}]});

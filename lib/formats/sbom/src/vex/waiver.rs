@@ -38,6 +38,7 @@ impl Waiver {
             }
             Some(reason_text)
         });
+
         let expires_at = keys.required("expires", |field| {
             let date_text = field.text()?;
             let day = values::time::parse_system_time(&format!("{date_text}T00:00:00Z"));
@@ -114,6 +115,7 @@ mod tests {
         let tree = yaml::parse("- {id: CVE-1, reason: \"\", expires: soon}\n- id: CVE-2\n").unwrap();
         let problems = Problems::default();
         Field::root(&tree, &problems).list(Waiver::read);
+
         let messages: Vec<_> = problems.into_sorted().iter().map(ToString::to_string).collect();
         assert_eq!(
             messages,

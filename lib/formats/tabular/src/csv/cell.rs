@@ -120,6 +120,7 @@ impl Kind {
             out.extend_from_slice(b"null");
             return Ok(());
         }
+
         let text = str::from_utf8(cell).unwrap_or_default();
         match self {
             Self::Number { mark, expects_point, is_declared, .. } => {
@@ -127,6 +128,7 @@ impl Kind {
                     out.extend_from_slice(json);
                     return Ok(());
                 }
+
                 let known_mark = match *mark {
                     Some(mark) => mark,
                     None if *expects_point && cell.contains(&b'.') && number::is_plain(cell, true) => {
@@ -138,6 +140,7 @@ impl Kind {
                     })
                     .ok_or(Mismatch::AmbiguousNumber)?,
                 };
+
                 match number::convert(cell, known_mark, out) {
                     Some(Notation::Code) if !*is_declared => {
                         return Err(Mismatch::Type("a number but a code"));
@@ -172,6 +175,7 @@ impl Kind {
             }
             Self::Text | Self::Unused => typed_json::write::text(cell, out),
         }
+
         Ok(())
     }
 }

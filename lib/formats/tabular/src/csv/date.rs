@@ -49,10 +49,12 @@ impl<'a> Date<'a> {
             _ if mark == '.' || order == DateOrder::DayFirst => (third, number(second, 1..=2)?, first),
             _ => (third, number(first, 1..=2)?, second),
         };
+
         // Versions such as 1.2.2026 and 2026.1.2 have no leading zeros.
         if mark == '.' && first.len() == 4 && second.len() + third.len() < 4 {
             return None;
         }
+
         let year = number(year, 4..=4)?;
         let day = number(day, 1..=2)?;
         let exists = (1..=12).contains(&month)
@@ -90,6 +92,7 @@ impl<'a> Time<'a> {
         let minute = number(minute, 2..=2)?;
         let second = number(second, 2..=2)?;
         let mut suffix = rest;
+
         for (half, first_hour) in [("AM", 0), ("am", 0), ("PM", 12), ("pm", 12)] {
             if let Some(fraction) = rest.strip_suffix(half) {
                 if !(1..=12).contains(&hour) {
@@ -99,6 +102,7 @@ impl<'a> Time<'a> {
                 suffix = fraction.trim_end();
             }
         }
+
         let has_valid_suffix = suffix.is_empty()
             || !suffix.contains(char::is_control)
                 && values::time::parse_micros(&format!("1970-01-01T00:00:00{suffix}")).is_some();

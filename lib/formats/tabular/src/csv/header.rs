@@ -36,11 +36,13 @@ fn count_leading_comments(rows: &[Row]) -> usize {
         let mut cells = below.iter().map(|row| row.cell(index)).filter(|cell| !cell.is_empty()).peekable();
         cells.peek().is_some() && cells.all(|cell| Class::of(cell) != Class::Text)
     };
+
     let is_name = |value: &str| Class::of(value) == Class::Text && !super::cell::is_null(value.as_bytes());
     // Units under a header leave out the columns of text.
     let has_names = next.values().count() >= last.values().count().min(next.cells.len())
         && next.values().all(|(_, value)| is_name(value));
     let is_prose = last.has_comment_mark && last.has_leading_space && !next.has_leading_space;
+
     if has_names && (is_prose || next.values().any(|(index, _)| is_typed(index))) {
         count
     } else if last.cells.len() == next.cells.len() && rows[..count].iter().all(|row| row.has_comment_mark) {
@@ -56,6 +58,7 @@ fn find_below_comments(rows: &[Row]) -> Result<usize, Error> {
         measures.sort_unstable();
         measures[measures.len() / 2]
     };
+
     let value_count = |row: &Row| row.values().count();
     let usual_values = median(value_count);
     let usual_width = median(|row| row.cells.len());
@@ -71,9 +74,11 @@ fn find_below_comments(rows: &[Row]) -> Result<usize, Error> {
             || count == 2 && is_label
             || precedes_gap && row.cells.len() < usual_values
     };
+
     let is_comment =
         |row: &Row| row.cell(0).starts_with('#') && !(usual_values..=usual_width).contains(&row.cells.len());
     let limit = rows.len().min(MAX_TITLE_ROWS);
+
     // A title that is not padded to the table's width can have more separators than the header.
     let is_wide_title = |index: usize| {
         rows.len() > index + 3
@@ -84,6 +89,7 @@ fn find_below_comments(rows: &[Row]) -> Result<usize, Error> {
     };
     let first =
         (0..limit).find(|index| !is_comment(&rows[*index]) && !is_wide_title(*index)).unwrap_or_default();
+
     // Rows are titles only above a header that has more values. Otherwise the first one is a header with gaps.
     let is_below_titles = |index: &usize| {
         let mut titles = rows[first..*index].iter().filter(|row| !is_comment(row));
@@ -92,6 +98,7 @@ fn find_below_comments(rows: &[Row]) -> Result<usize, Error> {
     let candidate = (first..limit).find(|index| !is_comment(&rows[*index]) && !looks_like_title(*index));
     let index = candidate.filter(is_below_titles).unwrap_or(first);
     let line = rows[index].line;
+
     if is_data(&rows[index..]) {
         return Err(Error::new(format!("line {line} looks like data, not like the names of columns")).hint(
             format!(
@@ -99,6 +106,7 @@ fn find_below_comments(rows: &[Row]) -> Result<usize, Error> {
             ),
         ));
     }
+
     let data_rows = &rows[index + 1..rows.len().min(index + 1 + COMPARED_ROWS)];
     let is_wider = |row: &Row| row.values().any(|(column, _)| column >= rows[index].cells.len());
     if data_rows.len() > 2 && data_rows.iter().all(is_wider) {
@@ -159,6 +167,7 @@ pub(crate) fn headings(names: &[impl AsRef<str>]) -> Vec<Heading> {
         while !taken.insert(unique_name.clone()) {
             unique_name.push('_');
         }
+
         Heading { name: unique_name, is_unnamed: name.is_empty() }
     };
     names.iter().enumerate().map(heading).collect()

@@ -71,6 +71,7 @@ impl<'a> Evidence<'a> {
                 evidence.first_ambiguous.get_or_insert((*line, value));
             }
         }
+
         Some(evidence)
     }
 
@@ -129,6 +130,7 @@ pub(crate) fn column_kinds(
                 heading.name
             ));
         }
+
         if matches!(candidate, Candidate::Number { is_declared: false, .. })
             && holds_serial_dates(&heading.name, rows, index)
         {
@@ -138,6 +140,7 @@ pub(crate) fn column_kinds(
             ));
         }
     }
+
     let marks: Vec<DecimalMark> = candidates
         .iter()
         .filter_map(|candidate| match candidate {
@@ -145,12 +148,14 @@ pub(crate) fn column_kinds(
             _ => None,
         })
         .collect();
+
     let orders = candidates.iter().filter_map(|candidate| match candidate {
         Candidate::Date { evidence, .. } => evidence.only(ORDERS),
         _ => None,
     });
     let file_mark = options.decimal_mark.or_else(|| unanimous(marks.iter().copied()));
     let file_order = options.date_order.or_else(|| unanimous(orders));
+
     // Among numbers with a decimal point, `1,2` is a list.
     let is_point_file =
         expects_point && options.decimal_mark.is_none() && marks.contains(&DecimalMark::Point);
@@ -166,6 +171,7 @@ pub(crate) fn column_kinds(
             }
             None => Ok(()),
         };
+
         Ok(match *candidate {
             Candidate::Final(kind) => kind,
             Candidate::Number { evidence, is_declared: false, .. }
@@ -202,6 +208,7 @@ fn stray_text(rows: &[Row], index: usize) -> Option<(usize, &'static str)> {
         .iter()
         .map(|row| (row.line, row.cell(index)))
         .filter(|(_, cell)| !cell::is_null(cell.as_bytes()));
+
     // Integers among text are usually codes, such as house numbers.
     let typed = |(_, cell): (usize, &str)| match Class::of(cell) {
         Class::Number if cell.contains(['.', ',']) && cell.parse::<Ipv4Addr>().is_err() => {
@@ -225,11 +232,13 @@ fn candidate<'a>(heading: &Heading, index: usize, rows: &'a [Row], options: &Csv
     if heading.is_unnamed && cells.clone().all(|(_, cell)| cell.is_empty()) {
         return Candidate::Final(Kind::Unused);
     }
+
     let values: Vec<(usize, &str)> =
         cells.filter(|(_, cell)| !cell::is_null(cell.as_bytes()) && !cell::is_formula_error(cell)).collect();
     let declared_type = options.declared_type(&heading.name);
     let guess = candidate_as(declared_type, heading, values.clone(), options);
     let target_type = if declared_type.is_none() { options.target_type(&heading.name) } else { None };
+
     // A guess that suits the target stays, so that the file which created a table is read the same way again.
     let is_suitable = match (target_type, guess) {
         (None, _)
@@ -279,6 +288,7 @@ fn numbers<'a>(values: &[(usize, &'a str)], is_declared: bool) -> Option<Candida
         let notation = number::convert(value.as_bytes(), mark, &mut json)?;
         if is_declared || notation == Notation::Quantity { Some(json) } else { None }
     })?;
+
     let has_non_finite = finite.len() < values.len();
     // 192.168.100.200 has the digit groups of a number.
     let has_quantity = finite.iter().any(|(_, value)| value.parse::<Ipv4Addr>().is_err());

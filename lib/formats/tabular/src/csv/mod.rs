@@ -141,10 +141,12 @@ impl CsvConverter {
         let mut sample = Sample { text, is_complete, start: 0, first_line: 1, quote: options.quote };
         let declared_separator = sample.take_separator_line();
         sample.skip_to_line(options.header_line.unwrap_or_default());
+
         let dialect = match options.separator.or(declared_separator) {
             Some(separator) => sample.dialect_with(separator),
             None => sample.detect_dialect().unwrap_or_else(|| sample.dialect_with(origin.default_separator)),
         };
+
         // Where the decimal mark is a comma, spreadsheets use semicolons, or tabs in one of their own encodings.
         let expects_point = match dialect.separator {
             b';' => false,
@@ -155,6 +157,7 @@ impl CsvConverter {
         let column =
             |(heading, kind): (&Heading, &cell::Kind)| Some((heading.name.clone(), kind.column_type()?));
         let columns = layout.headings.iter().zip(&layout.kinds).filter_map(column).collect();
+
         let mut converter = Self {
             text: head,
             position,
@@ -185,6 +188,7 @@ impl CsvConverter {
         if !self.has_buffered_data() {
             self.read(input)?;
         }
+
         out.resize(out.len() + std::mem::take(&mut self.skipped_lines), b'\n');
         let dialect = self.writer.dialect;
         while let Some(record) = dialect.split(&self.text, self.position, self.is_eof, &mut self.fields) {
@@ -196,6 +200,7 @@ impl CsvConverter {
             self.writer.write(&self.text, self.position, &record, &self.fields, out);
             self.position = record.next;
         }
+
         self.may_have_record = false;
         if self.is_eof {
             notes.extend(self.writer.finish(out));
@@ -210,6 +215,7 @@ impl CsvConverter {
             let reason = format!("line {}: the row is longer than 16 MiB", self.writer.line());
             return Err(Error::new(reason).hint("look for a quote that is not closed").into());
         }
+
         // An incomplete record is split again after each call, so a long one must grow in large steps.
         let min_len = if self.text.len() > CHUNK_BYTES { self.text.len() * 5 / 4 } else { 0 };
         loop {
@@ -261,9 +267,11 @@ fn examine(
     if let Some(line) = options.header_line.filter(|line| rows.first().is_none_or(|row| row.line != *line)) {
         return Err(Error::new(format!("line {line} has no header")).hint("check --header-line"));
     }
+
     if has_header && rows.is_empty() && !sample.is_complete {
         return Err(Error::new("no header in the first 1 MiB").hint("look for a quote that is not closed"));
     }
+
     if has_header && !rows.is_empty() {
         let index = if options.header_line.is_some() { 0 } else { header::find(&rows)? };
         let header = &rows[index];
@@ -274,26 +282,32 @@ fn examine(
             ))
             .hint("use --header-line N or --quote none"));
         }
+
         if index > 0 {
             notes.push(format!("the header is line {}; the lines above it are left out", header.line));
         }
         if headings.is_empty() {
             headings = header::headings(&header.cells);
         }
+
         header_text = sample.text[header.start..header.next].to_vec();
         while header_text.pop_if(|byte| matches!(byte, b'\n' | b'\r')).is_some() {}
         position = header.next;
         first_line = header.next_line;
+
         let header_cells = header.cells.clone();
         rows.drain(..=index);
         rows.retain(|row| row.cells != header_cells);
     }
+
     check_headings(&headings, options)?;
     rows.pop_if(|row| sample.is_complete && header::is_totals(&row.cells));
+
     // A comment with separators must not turn the columns into text. It then is an invalid row, with a message.
     if !rows.iter().all(|row| row.has_comment_mark) {
         rows.retain(|row| !row.has_comment_mark);
     }
+
     // The cells of a ragged row may be in the wrong columns.
     let named_count = headings.iter().rposition(|heading| !heading.is_unnamed).map_or(0, |last| last + 1);
     rows.retain(|row| {
@@ -301,6 +315,7 @@ fn examine(
             && (options.pads_short_rows || row.cells.len() >= named_count)
             && row.values().all(|(index, _)| index < headings.len())
     });
+
     let is_empty = |index: &usize| rows.iter().all(|row| matches!(row.cell(*index), "" | "\\N"));
     let empty_columns =
         (0..headings.len()).filter(is_empty).map(|index| headings[index].name.clone()).collect();
@@ -323,9 +338,11 @@ fn check_headings(headings: &[Heading], options: &CsvOptions) -> Result<(), Erro
     if headings.len() > MAX_COLUMNS {
         return Err(Error::new(format!("more than {MAX_COLUMNS} columns")));
     }
+
     let exists = |name: &str| {
         name == "*" || headings.is_empty() || headings.iter().any(|heading| heading.name == name)
     };
+
     match options.column_types.iter().find(|(name, _)| !exists(name)) {
         Some((name, _)) => {
             let names: Vec<&str> = headings.iter().take(20).map(|heading| heading.name.as_str()).collect();

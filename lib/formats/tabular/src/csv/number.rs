@@ -60,12 +60,14 @@ fn append(text: &[u8], mark: DecimalMark, out: &mut Vec<u8>) -> Option<Notation>
     if is_negative {
         out.push(b'-');
     }
+
     let integer_start = out.len();
     let rest = append_integer(unsigned, mark, out)?;
     let integer_digits = out.len() - integer_start;
     let zeros = out[integer_start..].iter().take_while(|digit| **digit == b'0').count();
     let extra_zeros = zeros.min(integer_digits.saturating_sub(1));
     out.drain(integer_start..integer_start + extra_zeros);
+
     let (fraction, rest) = match (rest, mark) {
         ([b'.', rest @ ..], DecimalMark::Point) | ([b',', rest @ ..], DecimalMark::Comma) => {
             Some(split_digits(rest)).filter(|(fraction, _)| !fraction.is_empty())?
@@ -77,6 +79,7 @@ fn append(text: &[u8], mark: DecimalMark, out: &mut Vec<u8>) -> Option<Notation>
         out.extend_from_slice(if integer_digits == 0 { b"0." } else { b"." });
         out.extend_from_slice(fraction);
     }
+
     let has_bare_exponent = match rest {
         [] => false,
         [b'e' | b'E', exponent @ ..] => {
@@ -90,6 +93,7 @@ fn append(text: &[u8], mark: DecimalMark, out: &mut Vec<u8>) -> Option<Notation>
         }
         _ => return None,
     };
+
     let is_integer = fraction.is_empty();
     Some(if extra_zeros > 0 || is_integer && text[0] == b'+' && integer_digits >= MIN_PHONE_DIGITS {
         Notation::Code
@@ -113,6 +117,7 @@ fn append_integer<'a>(text: &'a [u8], mark: DecimalMark, out: &mut Vec<u8>) -> O
     else {
         return Some(rest);
     };
+
     let mut group_digits = 0;
     while let Some(after_mark) = rest.strip_prefix(group_mark.as_bytes()) {
         let group;
@@ -122,6 +127,7 @@ fn append_integer<'a>(text: &'a [u8], mark: DecimalMark, out: &mut Vec<u8>) -> O
         group_digits = group.len();
         out.extend_from_slice(group);
     }
+
     if group_digits != 3 || first_group.len() > 3 || !matches!(first_group, [b'1'..=b'9', ..]) {
         return None;
     }

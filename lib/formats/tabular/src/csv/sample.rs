@@ -150,6 +150,7 @@ impl<'a> Sample<'a> {
         {
             dialect.quote = b'\'';
         }
+
         let padded = Dialect { skips_spaces: true, ..dialect };
         if separator != b' '
             && contains(&[separator, b' '])
@@ -158,6 +159,7 @@ impl<'a> Sample<'a> {
         {
             dialect = padded;
         }
+
         if contains(&[b'\\', dialect.quote]) {
             let escaped = Dialect { has_backslash_escapes: true, ..dialect };
             if self.count_stray_quotes(escaped) < self.count_stray_quotes(dialect) {
@@ -189,11 +191,13 @@ impl<'a> Sample<'a> {
         if rows.iter().filter(|row| !row.has_comment_mark).count() > 1 {
             rows.retain(|row| !row.has_comment_mark);
         }
+
         let widths: Vec<usize> = rows.into_iter().map(width).collect();
         let mut counts = BTreeMap::new();
         for width in widths.iter().filter(|width| **width > 1) {
             *counts.entry(*width).or_insert(0) += 1;
         }
+
         let (usual_width, usual_count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
         // Any number of title rows is one irregularity.
         let title_count = widths.iter().take_while(|width| **width != usual_width).count();

@@ -64,13 +64,16 @@ impl Dialect {
         if start == text.len() {
             return None;
         }
+
         let mut position = start;
         let mut inner_line_breaks = 0;
         let mut is_malformed = false;
+
         loop {
             while self.skips_spaces && text.get(position) == Some(&b' ') {
                 position += 1;
             }
+
             let quoted = if text.get(position) == Some(&self.quote) {
                 self.read_quoted(text, position, is_eof)?
             } else {
@@ -95,6 +98,7 @@ impl Dialect {
                     position += memchr::memchr2(b'\n', b'\r', rest).unwrap_or(rest.len());
                 }
             }
+
             let line_break_bytes = match &text[position..] {
                 [byte, ..] if *byte == self.separator => {
                     position += 1;
@@ -105,6 +109,7 @@ impl Dialect {
                 [b'\r', b'\n', ..] => 2,
                 _ => 1,
             };
+
             return Some(Record {
                 end: position,
                 next: position + line_break_bytes,
@@ -148,9 +153,11 @@ impl Dialect {
             };
             is_plain = false;
         }
+
         let after = end
             + 1
             + text[end + 1..].iter().take_while(|byte| **byte == b' ' && self.separator != b' ').count();
+
         match text.get(after) {
             None if !is_eof => None,
             Some(byte) if *byte != self.separator && !matches!(byte, b'\n' | b'\r') => {
@@ -175,6 +182,7 @@ impl Dialect {
         if field.is_plain || !field.is_quoted {
             return Cow::Borrowed(raw);
         }
+
         let mut content = Vec::with_capacity(raw.len());
         let mut start = 0;
         loop {

@@ -37,6 +37,7 @@ fn read_from(source: impl Source, options: Options) -> String {
     if let Err(error) = reader.read_to_end(&mut out) {
         return format!("error: {error}: {}", error.hint().unwrap_or_default());
     }
+
     let show = |line: &[u8]| match InvalidRow::from_line(line) {
         Some(row) => format!("!{}\n", row.reason.split(';').next().unwrap()),
         None => String::from_utf8_lossy(line).into_owned(),
@@ -84,6 +85,7 @@ fn reading_ahead_gives_the_same_rows_notes_and_errors() {
         let error = reader.read_to_end(&mut out).err().map(|error| error.to_string());
         (out, reader.take_notes(), error, reader.is_csv() && reader.is_empty_column("note"))
     };
+
     let rows = format!("id,name,note\n{}", "1,Ann,\n".repeat(200_000));
     for (end, has_error) in
         [("# exported\n".to_owned(), false), (format!("2,\"{}", "x".repeat(24 << 20)), true)]
@@ -112,6 +114,7 @@ fn dialects_give_the_same_rows() {
         assert_eq!(read(text), ANN_AND_BO, "{text:?}");
         assert_eq!(read_from(Pipe(text.as_bytes(), 1), Options::default()), ANN_AND_BO, "{text:?}");
     }
+
     assert_eq!(read("sep=:\nid:name\n1:Ann\n2:Bö\n"), format!("\n{ANN_AND_BO}"));
 }
 
@@ -120,6 +123,7 @@ fn encodings_give_the_same_rows() {
     let utf16: Vec<u8> =
         "\u{feff}id\tname\r\n1\tAnn\r\n2\tBö\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
     assert_eq!(read(utf16), ANN_AND_BO);
+
     let polish = b"id;name\n1;\xa3\xf3d\x9f\n";
     assert!(read(polish).starts_with("error: line 2 is not UTF-8: name its encoding, such as --encoding"));
     let named = |label: &str| CsvOptions {
@@ -128,6 +132,7 @@ fn encodings_give_the_same_rows() {
     };
     assert_eq!(read_with(polish, named("windows-1250")), "\n{\"id\":1,\"name\":\"Łódź\"}\n");
     assert_eq!(read_with(polish, named("utf-8")), "\n!column name: not UTF-8\n");
+
     assert_eq!(read_with("\u{feff}id,name\n1,Ann\n2,Bö\n", named("windows-1250")), ANN_AND_BO);
 
     let unmarked: Vec<u8> = "id,name\n1,Ann\n2,Bö\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -168,6 +173,7 @@ fn titles_and_totals_are_left_out_and_named() {
          note: the header is line 4; the lines above it are left out\n\
          note: line 7 is left out: it has the totals of the table\n"
     );
+
     assert_eq!(
         read("firm,n\nTotal,1\nShell,2\n"),
         "\n{\"firm\":\"Total\",\"n\":1}\n{\"firm\":\"Shell\",\"n\":2}\n"
@@ -202,6 +208,7 @@ fn comments_are_left_out_and_named() {
     ] {
         assert_eq!(rows(text), ANN_AND_BO.trim(), "{text}");
     }
+
     assert_eq!(rows("# staff, by town\nname,town\n# north\nAnn,Oslo\n"), r#"{"name":"Ann","town":"Oslo"}"#);
     assert_eq!(rows("# run 7,final\n# x,y\n1,2\n3,4\n").lines().next(), Some(r##"{"# x":1,"y":2}"##));
 }
@@ -227,6 +234,7 @@ fn the_types_of_the_target_replace_the_guesses() {
         read_with("code;n;ok\n1,50;7,25;1\n2;pending;0\n", options.clone()).trim(),
         "{\"code\":\"1,50\",\"n\":7.25,\"ok\":true}\n!column n: `pending` is not a number with a decimal comma"
     );
+
     let column_types = vec![("n".to_owned(), DeclaredType::Text)];
     assert_eq!(
         read_with("code,n\n03/04/2026,1\n", CsvOptions { column_types, ..options }).trim(),
@@ -303,6 +311,7 @@ fn codes_stay_text() {
     ] {
         assert_eq!(column(name, ',', &cells), format!("\"{}\" \"{}\"", cells[0], cells[1]));
     }
+
     assert_eq!(column("mobile", ',', &["12", "340"]), "12 340");
 }
 
@@ -330,6 +339,7 @@ fn dates_become_iso_8601() {
             .replace("2026-04-", ""),
         "\"03\" \"05\" \"06\" \"07\""
     );
+
     assert_eq!(column("d", ',', &["2026-04-03 10:00:00.5+02", "NULL"]), "\"2026-04-03T10:00:00.5+02\" null");
     assert_eq!(column("d", ',', &["03/04/26", "30.02.2026"]), "\"03/04/26\" \"30.02.2026\"");
     assert!(
@@ -343,6 +353,7 @@ fn a_row_that_contradicts_the_sample_is_invalid() {
     let sample = format!("a;b;{}\n", "c".repeat(10)) + &format!("1;2;{}\n", "x".repeat(1000)).repeat(1100);
     let text = [sample.as_bytes(), b"007;1;x\n1.234;1;x\n1,5;1;x\n1.234;1;\xe4\n"].concat();
     let output = read(text);
+
     assert_eq!(
         output.lines().skip(1101).collect::<Vec<_>>(),
         [
@@ -386,6 +397,7 @@ fn broken_json_is_not_csv() {
     ] {
         assert_eq!(read(text), text);
     }
+
     assert_eq!(read("id,name\n"), "\n");
     assert!(read("a: 1\nb: 2\nc: 3\n").starts_with("error: this is YAML"));
     assert!(

@@ -84,6 +84,7 @@ impl RowWriter {
             key.resize(key_len.max(SHORT_COPY_BYTES), 0);
             Column { name, key, key_len, kind, timestamps: TimestampParser::default() }
         };
+
         Self {
             dialect: layout.dialect,
             comments: Comments::default(),
@@ -115,6 +116,7 @@ impl RowWriter {
     ) {
         let raw = &text[start..record.end];
         let has_value = |field: &Field| !text[field.start..field.end].trim_ascii().is_empty();
+
         // DOS ends a file with Ctrl-Z.
         let is_data = (record.is_malformed || fields.iter().any(has_value))
             && raw.trim_prefix("\u{feff}".as_bytes()) != self.header
@@ -126,6 +128,7 @@ impl RowWriter {
         if is_comment {
             self.comments.add(line);
         }
+
         if is_comment || !is_data {
             let out = self.held_totals.as_mut().map_or(out, |held| &mut held.output);
             return out.resize(out.len() + 1 + record.inner_line_breaks, b'\n');
@@ -133,6 +136,7 @@ impl RowWriter {
         if let Some(held) = self.held_totals.take() {
             out.extend_from_slice(&held.output);
         }
+
         let row_start = out.len();
         let result = if record.is_malformed {
             Err("a quote is not closed, or text follows it".to_owned())
@@ -143,10 +147,12 @@ impl RowWriter {
             out.truncate(row_start);
             InvalidRow { reason, text: raw }.write(out);
         }
+
         out.push(b'\n');
         if record.inner_line_breaks > 0 {
             out.resize(out.len() + record.inner_line_breaks, b'\n');
         }
+
         if !record.is_malformed && header::is_total_label(&text[fields[0].start..fields[0].end]) {
             let cells: Vec<_> =
                 fields.iter().map(|field| String::from_utf8_lossy(&text[field.start..field.end])).collect();
@@ -190,6 +196,7 @@ impl RowWriter {
         if fields.len() != self.columns.len() {
             self.check_field_count(text, fields)?;
         }
+
         let object_start = out.len();
         let missing_field = Field::default();
         for (index, column) in self.columns.iter_mut().enumerate() {
@@ -198,6 +205,7 @@ impl RowWriter {
             if column.kind == Kind::Unused && cell.trim_ascii().is_empty() {
                 continue;
             }
+
             copy(&column.key, 0, column.key_len, out);
             match column.kind {
                 Kind::Text | Kind::Unused
@@ -239,6 +247,7 @@ impl RowWriter {
                 }
             }
         }
+
         // The row has a value, so it has a key, whose comma becomes the brace.
         out[object_start] = b'{';
         out.push(b'}');
@@ -250,6 +259,7 @@ impl RowWriter {
         let count = fields.len();
         let expected = self.columns.len();
         let mut extra_fields = fields.iter().skip(expected);
+
         if extra_fields.any(|field| !text[field.start..field.end].trim_ascii().is_empty()) {
             Err(format!(
                 "{count} fields, but the header has {expected}; a value with a separator needs quotes"

@@ -37,6 +37,7 @@ impl Meaning {
             TimeUnit::MICROS => MICRO,
             TimeUnit::NANOS => 1,
         };
+
         let info = primitive.get_basic_info();
         match (info.logical_type_ref(), info.converted_type()) {
             (Some(LogicalType::Time(time)), _) => Self::Time { unit_nanos: nanos(&time.unit) },
@@ -94,6 +95,7 @@ impl Meaning {
             }
             _ => write::plain(value, out),
         }
+
         Some(())
     }
 
@@ -191,6 +193,7 @@ impl Leaf {
             ColumnReader::ByteArrayColumnReader(reader) => Values::Bytes(Batch::new(reader)),
             ColumnReader::FixedLenByteArrayColumnReader(reader) => Values::FixedBytes(Batch::new(reader)),
         };
+
         Self {
             meaning: Meaning::of(column.self_type()),
             values,
@@ -207,6 +210,7 @@ impl Leaf {
         levels.repetitions.clear();
         self.next_level = 0;
         self.next_value = 0;
+
         let decoded_rows = match &mut self.values {
             Values::Bool(batch) => batch.decode(rows, levels),
             Values::Int32(batch) => batch.decode(rows, levels),
@@ -241,6 +245,7 @@ impl Leaf {
         let meaning = self.meaning;
         self.next_level += 1;
         self.next_value = index + 1;
+
         match &self.values {
             Values::Bool(batch) => write::plain(batch.values.get(index)?, out),
             Values::Int32(batch) if meaning == Meaning::Unsigned => {
@@ -254,6 +259,7 @@ impl Leaf {
             Values::Bytes(batch) => meaning.write_bytes(batch.values.get(index)?.data(), out)?,
             Values::FixedBytes(batch) => meaning.write_bytes(batch.values.get(index)?.data(), out)?,
         }
+
         Some(())
     }
 }

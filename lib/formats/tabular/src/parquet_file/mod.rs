@@ -69,6 +69,7 @@ impl ParquetConverter {
             return Err(Error::new(format!("Parquet with {codec} compression is not supported"))
                 .hint("write it with snappy, gzip, lz4 or zstd"));
         }
+
         let root = Node::root(file.metadata().file_metadata().schema())?;
         Ok(Self {
             file,
@@ -97,6 +98,7 @@ impl ParquetConverter {
                 leaf.decode(self.decoded_rows)?;
             }
         }
+
         while self.decoded_rows > 0 && out.len() < OUTPUT_BYTES {
             self.root
                 .write(&mut self.leaves, out)
@@ -111,14 +113,17 @@ impl ParquetConverter {
         if self.next_row_group == self.file.num_row_groups() {
             return Ok(false);
         }
+
         let row_group = self.file.get_row_group(self.next_row_group)?;
         let metadata = row_group.metadata();
         self.undecoded_rows =
             usize::try_from(metadata.num_rows()).map_err(|_| damaged("negative number of rows"))?;
+
         let row_bytes =
             usize::try_from(metadata.total_byte_size()).unwrap_or_default() / self.undecoded_rows.max(1);
         self.batch_rows = (BATCH_BYTES / row_bytes.max(1)).clamp(1, BATCH_ROWS);
         self.leaves.clear();
+
         if self.undecoded_rows > 0 {
             for (index, column) in metadata.columns().iter().enumerate() {
                 let start = column.dictionary_page_offset().unwrap_or(column.data_page_offset());
@@ -128,6 +133,7 @@ impl ParquetConverter {
                 self.leaves.push(Leaf::new(row_group.get_column_reader(index)?, column.column_descr()));
             }
         }
+
         self.next_row_group += 1;
         Ok(true)
     }

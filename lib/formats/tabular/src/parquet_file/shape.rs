@@ -88,6 +88,7 @@ impl Builder {
                 "the Parquet schema is nested more than {MAX_DEPTH} levels deep"
             )));
         }
+
         let first_leaf = self.leaf_count;
         let inner = Levels { depth: levels.depth + 1, ..levels };
         let shape = if field.is_primitive() {
@@ -115,6 +116,7 @@ impl Builder {
         let members = if repeated.is_group() { repeated.get_fields() } else { &[] };
         let is_element_itself =
             repeated.name() == "array" || repeated.name() == format!("{}_tuple", group.name());
+
         Ok(Some(match (group.get_basic_info().converted_type(), members) {
             (ConvertedType::LIST, [element])
                 if !is_element_itself && repetition(element) != Repetition::REPEATED =>
@@ -191,6 +193,7 @@ impl Node {
                 out.push(closing);
             }
         }
+
         Some(())
     }
 }

@@ -75,6 +75,7 @@ impl Decoder<'_, '_> {
                 "more than {MAX_DEPTH} levels, or more than 64 MiB of JSON"
             )));
         }
+
         let schema = self.schema;
         let input = &mut *self.input;
         let out = &mut *self.out;
@@ -123,6 +124,7 @@ impl Decoder<'_, '_> {
                 write_decimal(read_bytes(input)?, scale, out)?;
             }
         }
+
         Ok(())
     }
 
@@ -143,6 +145,7 @@ impl Decoder<'_, '_> {
                 // The size of the block in bytes, for readers that skip it.
                 read_long(self.input)?;
             }
+
             for _ in 0..count.unsigned_abs() {
                 read_entry(self)?;
                 self.out.push(b',');
@@ -192,6 +195,7 @@ fn write_bytes(mut bytes: &[u8], meaning: BytesMeaning, out: &mut Vec<u8>) -> Re
             out.push(b'"');
         }
     }
+
     Ok(())
 }
 

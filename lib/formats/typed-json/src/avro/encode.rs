@@ -54,6 +54,7 @@ impl Encoder<'_> {
         if depth > MAX_DEPTH {
             return Err(ValueError::new(format!("more than {MAX_DEPTH} levels")));
         }
+
         match &self.schema.types[id] {
             Type::Union(branches) => self.union(branches, value, depth),
             Type::Record(record) => self.record(record, value, depth),
@@ -92,6 +93,7 @@ impl Encoder<'_> {
             values[index.ok_or_else(|| ValueError::new("the schema has no such field").in_field(&name))?] =
                 value;
         }
+
         for (field, value) in record.fields.iter().zip(values) {
             match (value, &field.default) {
                 (Value::Missing, Some(default)) => self
@@ -104,6 +106,7 @@ impl Encoder<'_> {
             }
             .map_err(|error| error.in_field(&field.name))?;
         }
+
         Ok(())
     }
 
@@ -123,6 +126,7 @@ impl Encoder<'_> {
                 first_error.get_or_insert(error);
             }
         }
+
         Err(first_error.unwrap_or_else(|| {
             let names: Vec<String> = branches.iter().map(|id| describe(&self.schema.types[*id])).collect();
             ValueError::expected(&names.join(" or "), value)
@@ -179,6 +183,7 @@ impl Encoder<'_> {
                 parse::document(default.to_string().as_bytes(), |value| self.value(id, value, depth)).ok()?;
             }
         }
+
         Some(())
     }
 }
@@ -245,6 +250,7 @@ fn write_scalar(scalar: &Type, value: Value, out: &mut Vec<u8>) -> Option<()> {
         }
         Type::Array(_) | Type::Map(_) | Type::Union(_) | Type::Record(_) => return None,
     }
+
     Some(())
 }
 

@@ -211,6 +211,7 @@ impl Compiler {
         if depth > MAX_DEPTH {
             return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
         }
+
         let type_name = match (json, &json["type"]) {
             (Json::String(name), _) | (_, Json::String(name)) => name.as_str(),
             (Json::Array(branches), _) => {
@@ -226,6 +227,7 @@ impl Compiler {
             }
             _ => return Err("a type is missing".to_owned()),
         };
+
         let compiled = match type_name {
             "null" => Type::Null,
             "boolean" => Type::Boolean,
@@ -257,6 +259,7 @@ impl Compiler {
         let name = full_name(name, json["namespace"].as_str().unwrap_or(namespace));
         let list = |key: &str| json[key].as_array().ok_or_else(|| format!("{name} has no {key}"));
         let id = self.add(Type::Record(Record::default()));
+
         // Two references may both contain the definition of a third type.
         self.named_types.insert(name.clone(), id);
         self.types[id] = match kind {
@@ -288,6 +291,7 @@ impl Compiler {
                         default: field.get("default").cloned(),
                     });
                 }
+
                 let types: Vec<&Type> =
                     record.fields.iter().map(|field| &self.types[field.type_id]).collect();
                 let is_decimal = name == "io.debezium.data.VariableScaleDecimal"

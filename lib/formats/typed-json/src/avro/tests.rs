@@ -30,6 +30,7 @@ fn agrees_with_the_reference_implementation() {
     let union =
         r#"["null","float","double","int","long","string",{"type":"enum","name":"E","symbols":["A"]}]"#;
     let decimal = r#"{"type":"fixed","name":"D","size":3,"logicalType":"decimal","precision":6,"scale":2}"#;
+
     for (schema, value, json) in [
         (r#""long""#, Avro::Long(i64::MIN), "-9223372036854775808"),
         (r#""float""#, Avro::Float(f32::INFINITY), r#""Infinity""#),
@@ -119,6 +120,7 @@ fn debezium_s_envelope_has_the_values_of_its_source() {
         {"name":"doc","type":{"type":"string","connect.name":"io.debezium.data.Json"}},
         {"name":"n","type":{"type":"record","name":"VariableScaleDecimal","namespace":"io.debezium.data",
             "fields":[{"name":"scale","type":"int"},{"name":"value","type":"bytes"}]}}]}"#;
+
     let envelope = r#"{"type":"record","name":"db.Envelope","fields":[{"name":"before","type":["null","Value"]},
         {"name":"after","type":["null","db.Value"]},{"name":"source","type":"null"},{"name":"op","type":"string"}]}"#;
     let schema = Schema::parse(envelope, &[row]).unwrap();
@@ -130,6 +132,7 @@ fn debezium_s_envelope_has_the_values_of_its_source() {
         str::from_utf8(&json).unwrap(),
         r#"{"before":null,"after":{"day":"1970-01-02","at":"1970-01-01T00:00:00.000001","doc":[1],"n":1.5},"source":null,"op":"c"}"#
     );
+
     schema.encode(&json, &mut encoded).unwrap();
     assert_eq!(encoded, datum);
     let types: Vec<String> =

@@ -124,6 +124,7 @@ mod tests {
         ] {
             assert_eq!(violation_name(check_service_network(&cidr(text))), expected, "{text}");
         }
+
         assert_eq!(check_service_network(&cidr("10.0.0.0/8")).unwrap().fix, "use a /12, such as 10.0.0.0/12");
     }
 

@@ -122,6 +122,7 @@ mod tests {
                 (Some(powers), value)
             );
         }
+
         for zero in ["0", "-00.000e7", ".0", "0."] {
             assert_eq!(Literal::parse(zero).unwrap().significant_powers(), None, "{zero}");
         }

@@ -76,6 +76,7 @@ impl<'s, 't> Edits<'s, 't> {
         if node.tag.as_ref().is_some_and(|tag| tag.suffix != "str") {
             return not_editable("the value carries a tag");
         }
+
         let old_text = &self.stream.text[node.range.clone()];
         let new_text = match style {
             Style::Block => return not_editable("the value is a block of text"),
@@ -89,6 +90,7 @@ impl<'s, 't> Edits<'s, 't> {
             Style::Plain if can_be_plain(text) => text.to_owned(),
             _ => double_quote(text),
         };
+
         // An empty value needs a space after `key:`.
         let space = if old_text.is_empty() { " " } else { "" };
         self.replace(node.range.clone(), format!("{space}{new_text}"));
@@ -134,6 +136,7 @@ impl<'s, 't> Edits<'s, 't> {
             text_without_comments.push_str(replacement);
             position = range.end;
         }
+
         self.push_without_comments(position..original_text.len(), &mut text_without_comments);
         edited_text.push_str(&original_text[position..]);
         self.verify(&text_without_comments)?;
@@ -156,6 +159,7 @@ impl<'s, 't> Edits<'s, 't> {
                 start = line.end;
             }
         }
+
         out.push_str(&self.stream.text[start..range.end]);
     }
 
@@ -164,10 +168,12 @@ impl<'s, 't> Edits<'s, 't> {
             Stream::parse(text).map_err(|error| Error::UnintendedChange(error.to_string()))?;
         let old_documents = &self.stream.documents;
         let new_documents = &edited_stream.documents;
+
         // A stream without documents has none that an edit could damage.
         if old_documents.len() != new_documents.len() && !old_documents.is_empty() {
             return Err(Error::UnintendedChange("the number of documents changed".into()));
         }
+
         for (n, (old_document, new_document)) in old_documents.iter().zip(new_documents).enumerate() {
             let end = old_documents.get(n + 1).map_or(usize::MAX, |next| next.start);
             let is_edited =
@@ -201,6 +207,7 @@ pub fn double_quote(text: &str) -> String {
             _ => out.push(character),
         }
     }
+
     out.push('"');
     out
 }
@@ -233,12 +240,14 @@ fn resolves_to_string(text: &str) -> bool {
     if ["y", "n", "yes", "no", "on", "off", "true", "false", "null"].contains(&lowercase_text.as_str()) {
         return false;
     }
+
     let is_numeral = |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_digit() || c == '_');
     // 0x1f, 0o17, 0b1
     let base = ["0x", "0o", "0b"].iter().find_map(|base| lowercase_text.strip_prefix(base));
     if base.is_some_and(|digits| digits.chars().all(|c| c.is_ascii_hexdigit() || c == '_')) {
         return false;
     }
+
     // 12, 1.5, 1., 12e45
     let (mantissa, exponent) =
         lowercase_text.split_once('e').map_or((&*lowercase_text, None), |(m, e)| (m, Some(e)));
@@ -247,6 +256,7 @@ fn resolves_to_string(text: &str) -> bool {
     if is_valid_exponent && is_numeral(integer) && (fraction.is_empty() || is_numeral(fraction)) {
         return false;
     }
+
     // 2024-01-01, 12:30:45
     let date = lowercase_text.split(['-', 't', ' ']).take(3).collect::<Vec<_>>();
     let is_date = date.len() == 3 && date[0].len() == 4 && date.iter().all(|field| is_numeral(field));
@@ -380,6 +390,7 @@ mod tests {
                 && is_rejected(3..4, "[")
                 && !is_rejected(3..4, "z")
         );
+
         let mut overlapping_edits = Edits::new(&stream);
         overlapping_edits.replace(0..4, "z: 1".into());
         overlapping_edits.replace(3..4, "2".into());

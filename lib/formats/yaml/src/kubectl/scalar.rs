@@ -59,6 +59,7 @@ fn parse_number(text: &str) -> Option<Value> {
     if !text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) {
         return None;
     }
+
     // After a leading dot, an underscore must be between digits.
     let is_digit_at = |index: usize| text.as_bytes().get(index).is_some_and(u8::is_ascii_digit);
     if text.starts_with('.')
@@ -66,6 +67,7 @@ fn parse_number(text: &str) -> Option<Value> {
     {
         return None;
     }
+
     let digits = text.replace('_', "");
     parse_integer(&digits).or_else(|| {
         let float = digits.parse::<f64>().ok().filter(|float| float.is_finite())?;
@@ -84,9 +86,11 @@ fn parse_integer(text: &str) -> Option<Value> {
         [b'0', ..] => (8, unsigned),
         _ => (10, unsigned),
     };
+
     if digits.starts_with('+') {
         return None;
     }
+
     let magnitude = u64::from_str_radix(digits, radix).ok()?;
     match text.as_bytes()[0] {
         b'-' => 0_i64.checked_sub_unsigned(magnitude).map(Value::from),
@@ -126,6 +130,7 @@ mod tests {
         ] {
             assert_eq!(resolve_plain(text).unwrap(), text);
         }
+
         assert!(resolve_plain("-.inf").is_err() && resolve_tagged("1.5", "int").is_err());
     }
 }

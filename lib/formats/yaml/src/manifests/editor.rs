@@ -73,6 +73,7 @@ impl<'s, 't> Editor<'s, 't> {
         {
             return Ok(());
         }
+
         let map_text = &self.stream.text[map.range.clone()];
         match &map.value {
             _ if map.is_null() && !map.has_anchor_or_tag() => {
@@ -90,6 +91,7 @@ impl<'s, 't> Editor<'s, 't> {
                 let first_key = &existing[0].0;
                 let last_value = &existing[existing.len() - 1].1;
                 let after = after.unwrap_or(last_value);
+
                 if map_text.starts_with('{') {
                     let is_json = matches!(first_key.value, Value::Scalar(_, Style::Double));
                     let flow_mapping = render_flow_mapping(parent_keys, entries, is_json);
@@ -109,6 +111,7 @@ impl<'s, 't> Editor<'s, 't> {
                 return Err(Error::NotEditable { line: map.line, reason: "no mapping to add to" });
             }
         }
+
         self.additions.entry(node_span(map)).or_default().push(addition);
         Ok(())
     }
@@ -128,6 +131,7 @@ impl<'s, 't> Editor<'s, 't> {
                 return Err(Error::UnintendedChange(format!("document {}", index + 1)));
             }
         }
+
         Ok(edited_text)
     }
 }
@@ -146,6 +150,7 @@ impl EditVerifier {
         {
             return new.text() == Some(text);
         }
+
         let additions = self.additions.get(&node_span(old)).map_or_default(Vec::as_slice);
         match (&old.value, &new.value) {
             (Value::List(old), Value::List(new)) => {
@@ -189,6 +194,7 @@ impl Addition {
         let Some((outer_key, inner_keys)) = self.parent_keys.split_first() else {
             return self.contains_entry(key, value);
         };
+
         let mut node = value;
         for parent_key in inner_keys {
             match node.entries() {
@@ -196,6 +202,7 @@ impl Addition {
                 _ => return false,
             }
         }
+
         key.text() == Some(outer_key)
             && node.entries().len() == self.entries.len()
             && node.entries().iter().all(|(key, value)| self.contains_entry(key, value))

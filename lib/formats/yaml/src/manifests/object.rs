@@ -59,6 +59,7 @@ pub fn objects<'n>(document: &ResolvedDocument<'n>) -> Vec<Object<'n>> {
     let Some(object) = parse_object(document, document.root, None) else { return Vec::new() };
     let items = if object.kind.ends_with("List") { document.get(document.root, "items") } else { None };
     let Some(items) = items else { return vec![object] };
+
     // Items of a typed list, such as a DeploymentList, may omit `apiVersion` and `kind`.
     let kind = object.kind.strip_suffix("List").unwrap_or_default();
     let items = items.items().iter().enumerate().filter_map(|(index, item)| {

@@ -13,10 +13,12 @@ pub fn edit_protection(text: &str) -> Option<(&'static str, &'static str)> {
             "change it with `sops edit`",
         ));
     }
+
     // k8s-manifest-sigstore, whose signatures Kyverno verifies, signs all objects of a file together.
     if !text.contains("/signature") {
         return None;
     }
+
     let stream = crate::manifests::parse(text).ok()?;
     let is_signed = stream.documents.iter().any(|document| {
         let resolved_document = ResolvedDocument::new(&document.root);
@@ -29,6 +31,7 @@ pub fn edit_protection(text: &str) -> Option<(&'static str, &'static str)> {
     if !is_signed {
         return None;
     }
+
     Some(("signed, and an edit would invalidate the signature", "change the original and sign it again"))
 }
 

@@ -35,6 +35,7 @@ impl<'n> ResolvedDocument<'n> {
                 nodes_by_anchor.insert(node.anchor_id, node);
             }
         }
+
         Self { root, nodes_by_anchor, alias_counts }
     }
 
@@ -57,6 +58,7 @@ impl<'n> ResolvedDocument<'n> {
         let mut entries = self.resolve_alias(map).entries().iter();
         let mut pending = Vec::<(usize, Iter<_>)>::new();
         let mut visited_anchors = HashSet::new();
+
         std::iter::from_fn(move || {
             loop {
                 let Some((key, value)) = entries.next_back() else {
@@ -67,11 +69,13 @@ impl<'n> ResolvedDocument<'n> {
                     }
                     continue;
                 };
+
                 let value = self.resolve_alias(value);
                 if !is_merge_key(key) {
                     let Some(key) = self.resolve_alias(key).text() else { continue };
                     return Some((key, value));
                 }
+
                 pending.push((0, std::mem::take(&mut entries)));
                 let sources = value.items().iter().rev().map(|item| self.resolve_alias(item)).chain([value]);
                 pending.extend(sources.map(|source| (source.anchor_id, source.entries().iter())));

@@ -70,6 +70,7 @@ impl<'n> Anchors<'n> {
                 ));
             }
         }
+
         for child in node.items().iter().chain(node.entries().iter().flat_map(|(key, value)| [key, value])) {
             size.add(self.add(child)?);
         }

@@ -21,6 +21,7 @@ pub(crate) fn scan(text: &str, replace: Replace) -> Option<()> {
     while scanner.offset < text.len() {
         scanner.scan_token()?;
     }
+
     Some(())
 }
 
@@ -97,6 +98,7 @@ impl Scanner<'_> {
         if is_break(byte) {
             return self.next_line(is_flow);
         }
+
         if is_blank(byte) {
             self.offset += 1;
         } else if byte == b'#' {
@@ -111,6 +113,7 @@ impl Scanner<'_> {
         } else {
             return self.scan_node_or_indicator();
         }
+
         Some(())
     }
 
@@ -121,6 +124,7 @@ impl Scanner<'_> {
             self.indents.truncate(self.indents.partition_point(|indent| *indent <= column));
             self.key_column.get_or_insert(column);
         }
+
         match (self.peek(0), self.peek(1)) {
             (b'[' | b'{', _) => (self.offset, self.flow_depth) = (self.offset + 1, self.flow_depth + 1),
             (b']' | b'}', _) if is_flow => {
@@ -141,6 +145,7 @@ impl Scanner<'_> {
             (b'&' | b'!' | b'*', _) => self.scan_property()?,
             _ => self.scan_plain_scalar()?,
         }
+
         Some(())
     }
 
@@ -183,6 +188,7 @@ impl Scanner<'_> {
                 _ => self.offset += 1,
             }
         }
+
         Some(())
     }
 
@@ -190,22 +196,27 @@ impl Scanner<'_> {
         if self.column() < self.content_column() {
             self.replace_next(0, " ")?;
         }
+
         let header_start = self.offset;
         self.offset += 1;
         self.skip_while(|byte| matches!(byte, b'+' | b'-' | b'1'..=b'9'));
+
         let indicator = self.text[header_start..self.offset].bytes().find(u8::is_ascii_digit);
         let mut indent = indicator.map(|digit| self.indents.last().unwrap_or(&0) + usize::from(digit - b'0'));
         if self.peek(0) == b'#' {
             self.replace_next(0, " ")?;
         }
+
         loop {
             self.skip_while(|byte| !is_break(byte));
             if self.offset >= self.text.len() {
                 return Some(());
             }
+
             self.next_line(false)?;
             self.skip_while(|byte| byte == b' ');
             let column = self.column();
+
             if !is_break(self.peek(0))
                 && (column < *indent.get_or_insert(column.max(self.content_column()))
                     || self.is_at_document_marker())
@@ -228,10 +239,12 @@ impl Scanner<'_> {
             {
                 break;
             }
+
             if !is_break(byte) {
                 self.offset += 1;
                 continue;
             }
+
             self.next_line(is_flow)?;
             self.skip_while(is_blank);
             let is_dedented = !is_flow && self.column() < self.content_column() && !is_break(self.peek(0));
@@ -239,6 +252,7 @@ impl Scanner<'_> {
                 break;
             }
         }
+
         Some(())
     }
 }

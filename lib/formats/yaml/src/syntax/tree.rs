@@ -40,6 +40,7 @@ impl Tree {
                 multibyte_chars.push((index, extra_bytes));
             }
         }
+
         let masked = unprintable::mask(text);
         let result = events::parse(masked.as_deref().unwrap_or(text), |events| {
             let line_starts = [0].into_iter().chain(text.match_indices('\n').map(|(n, _)| n + 1)).collect();
@@ -103,6 +104,7 @@ impl<'t> Builder<'_, 't> {
             Event::Alias(anchor) => ((Value::Alias(anchor), event_range), 0, None),
             _ => (empty(), 0, None),
         };
+
         let (mut line, mut column) = self.line_and_column(span.start);
         if matches!(value, Value::Scalar(_, Style::Block)) && range.start > start {
             line = line_at(&self.tree.line_starts, range.start);
@@ -128,6 +130,7 @@ impl<'t> Builder<'_, 't> {
             ScalarStyle::DoubleQuoted => Style::Double,
             ScalarStyle::Literal | ScalarStyle::Folded => Style::Block,
         };
+
         let is_omitted = text.is_empty() && style == Style::Plain;
         let range = if is_omitted { span.start..span.start } else { self.scalar_range(span, style) };
         if style == Style::Block || self.text[range.clone()].contains('\n') {
@@ -175,6 +178,7 @@ impl<'t> Builder<'_, 't> {
         {
             span.start = span.end - content.len();
         }
+
         // The span may include a preceding anchor and tag.
         while style != Style::Block && self.text[span.clone()].starts_with(['&', '!']) {
             let span_text = &self.text[span.clone()];
@@ -182,6 +186,7 @@ impl<'t> Builder<'_, 't> {
                 span_text.trim_start_matches(|c: char| !c.is_whitespace()).trim_start_matches([' ', '\t']);
             span.start = span.end - after_property.len();
         }
+
         let scalar_text = &self.text[span.clone()];
         let length = match style {
             Style::Single => quoted_len(scalar_text, '\'', None),
@@ -247,6 +252,7 @@ fn quoted_len(text: &str, quote: char, escape: Option<char>) -> Option<usize> {
     if characters.next()?.1 != quote {
         return None;
     }
+
     while let Some((i, character)) = characters.next() {
         if Some(character) == escape {
             characters.next();
@@ -258,6 +264,7 @@ fn quoted_len(text: &str, quote: char, escape: Option<char>) -> Option<usize> {
             characters.next();
         }
     }
+
     None
 }
 
@@ -271,6 +278,7 @@ fn describe(error: &ScanError) -> String {
         ("sequence entries are not allowed", "; check the indentation"),
         ("mapping values are not allowed", "; check the indentation, or quote a value that contains `: `"),
     ];
+
     let reason = error.info().split_whitespace().collect::<Vec<_>>().join(" ");
     let hint = HINTS.iter().find(|(cause, _)| reason.contains(cause)).map_or("", |(_, hint)| hint);
     reason + hint

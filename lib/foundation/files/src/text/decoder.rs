@@ -55,6 +55,7 @@ impl<R: Read> TextDecoder<R> {
         if let Some(foreign) = ForeignFormat::detect_binary(&head) {
             return Err(Error::ForeignFormat(foreign).into());
         }
+
         self.decompressor = Decompressor::detect(&head)?;
         if self.decompressor.is_some() {
             self.compressed_bytes = std::mem::take(&mut head);
@@ -65,6 +66,7 @@ impl<R: Read> TextDecoder<R> {
         if mark.is_none() && self.encoding.is_none() {
             refuse_unmarked_utf16(&head)?;
         }
+
         let (encoding, mark_length) = mark.unwrap_or((self.encoding.unwrap_or(UTF_8), 0));
         self.has_bom = mark.is_some();
         if encoding == UTF_8 {
@@ -123,6 +125,7 @@ impl<R: Read> TextDecoder<R> {
         let Some(decompressor) = &mut self.decompressor else {
             return read_uninterrupted(&mut self.input, buf);
         };
+
         loop {
             let (consumed, produced_bytes) =
                 decompressor.decompress(&self.compressed_bytes[self.consumed_bytes..], buf)?;
@@ -134,6 +137,7 @@ impl<R: Read> TextDecoder<R> {
             if consumed == 0 && self.consumed_bytes < self.compressed_bytes.len() {
                 return Err(Error::Corrupt("archive", "no more comes out of it".to_owned()).into());
             }
+
             if self.consumed_bytes == self.compressed_bytes.len() {
                 let length = read_uninterrupted(&mut self.input, buf)?;
                 self.compressed_bytes.clear();

@@ -70,6 +70,7 @@ impl ForeignFormat {
         {
             return Some(Self::Xml);
         }
+
         if first_line.starts_with("```") {
             return Some(Self::Markdown);
         }
@@ -80,6 +81,7 @@ impl ForeignFormat {
         if later_lines.is_empty() || later_lines.iter().any(|line| line.starts_with('{')) {
             return None;
         }
+
         let tables = [(',', Self::Csv), (';', Self::SemicolonCsv), ('\t', Self::Tsv)];
         let table = tables.into_iter().find(|(delimiter, _)| {
             let cells = count_fields(first_line, *delimiter);

@@ -21,6 +21,7 @@ impl Layout {
         let trimmed_head = head.trim_ascii_start();
         let must_decide = is_eof || head.len() >= MAX_HEAD_BYTES;
         let fallback = |layout| Ok(if must_decide { Some(layout) } else { None });
+
         match trimmed_head {
             [] => fallback(Self::Lines),
             [b'[', rest @ ..] => match rest.trim_ascii_start() {
@@ -36,6 +37,7 @@ impl Layout {
                 };
                 let first_line = trimmed_head[..end].trim_ascii_end();
                 let later_bytes = trimmed_head[end..].trim_ascii_start();
+
                 match (first_line.last(), later_bytes.first()) {
                     // The first line is a truncated record, and the next line starts a new one.
                     (Some(b',' | b'{'), Some(b'{')) => Ok(Some(Self::Lines)),
@@ -151,6 +153,7 @@ impl RecordCompactor {
             // Keep adjacent values apart, so that invalid JSON such as `1 2` does not become valid.
             lines.push(b' ');
         }
+
         lines.push(byte);
         self.in_record = true;
         self.after_whitespace = false;

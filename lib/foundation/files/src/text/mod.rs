@@ -186,12 +186,14 @@ impl<R: Read> InputReader<R> {
             self.has_started = true;
             return self.detect_format();
         }
+
         self.chunk.clear();
         self.is_eof = !self.decoder.read_chunk(&mut self.chunk)?;
         match &mut self.compactor {
             Some(compactor) => compactor.push(&self.chunk, &mut self.output),
             None => std::mem::swap(&mut self.chunk, &mut self.output),
         }
+
         if self.decoder.is_compressed() && self.mode != Mode::Text {
             let has_newline = self.output.contains(&b'\n');
             self.line_bytes =
@@ -218,11 +220,13 @@ impl<R: Read> InputReader<R> {
             {
                 return Err(Error::NotResumable.into());
             }
+
             if layout == Layout::Freeform {
                 self.compactor.insert(RecordCompactor::default()).push(&head, &mut self.output);
                 return Ok(());
             }
         }
+
         self.output = head;
         Ok(())
     }
@@ -252,12 +256,14 @@ impl<R: Read> Read for InputReader<R> {
                     .map(|()| 0)
                     .map_err(Into::into);
             }
+
             // Plain lines need no conversion, so read directly into the caller's buffer.
             if self.has_started && self.compactor.is_none() && self.decoder.is_plain() {
                 return self.decoder.input.read(buf);
             }
             self.fill_output()?;
         }
+
         let bytes_read = (&self.output[self.output_position..]).read(buf)?;
         self.output_position += bytes_read;
         Ok(bytes_read)

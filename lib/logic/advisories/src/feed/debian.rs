@@ -85,6 +85,7 @@ impl Issue {
                 severity,
             }
         });
+
         let affected: Vec<AffectedPackage> = affected.collect();
         let content = if affected.is_empty() {
             EntryContent::Skipped(SkipReason::NoVerdict)
@@ -151,6 +152,7 @@ fn parse_announcement(heading: &str, body: &[&str]) -> Result<FeedEntry, FeedErr
     if !["DSA-", "DLA-", "DTSA-"].iter().any(|prefix| id.starts_with(prefix)) {
         return Err(format!("{id:?} is not an announcement").into());
     }
+
     let day = parse_date(day).unwrap_or_default();
     let cves = body.iter().filter_map(|line| line.strip_prefix('{')?.strip_suffix('}'));
     let aliases: Vec<String> = cves.flat_map(str::split_whitespace).map(ToOwned::to_owned).collect();
@@ -191,6 +193,7 @@ fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
     if version.starts_with('<') {
         return None;
     }
+
     Some(AffectedPackage {
         kind: PackageType::Deb,
         distro,
@@ -210,6 +213,7 @@ fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
 fn parse_date(text: &str) -> Option<String> {
     const MONTHS: [&str; 12] =
         ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+
     let date_parts: Vec<&str> = text.split([' ', ',']).filter(|word| !word.is_empty()).collect();
     let month =
         date_parts.iter().find_map(|word| MONTHS.iter().position(|month| word.starts_with(month)))? + 1;

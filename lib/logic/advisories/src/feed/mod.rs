@@ -150,6 +150,7 @@ fn element_date(node: xml::Node, name: &str) -> Option<String> {
 /// Collapses a text to one line, truncated at a word boundary.
 fn truncate_summary(text: &str) -> String {
     const MAX_SUMMARY_BYTES: usize = 160;
+
     let mut summary = String::new();
     for word in text.split_whitespace() {
         if summary.len() + word.len() > MAX_SUMMARY_BYTES {
@@ -161,5 +162,6 @@ fn truncate_summary(text: &str) -> String {
         }
         summary.push_str(word);
     }
+
     summary
 }

@@ -58,5 +58,6 @@ pub fn parse_nvd(bytes: &[u8], mut on_vector: impl FnMut(String, String)) -> Res
             on_vector(cve.id, vector);
         }
     }
+
     Ok(feed.timestamp)
 }

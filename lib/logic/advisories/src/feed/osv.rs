@@ -153,6 +153,7 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
             content: EntryContent::Skipped(SkipReason::Withdrawn),
         });
     }
+
     let mut affected_packages = Vec::new();
     let vendor_rating = osv.vendor_rating();
     let ratings = osv.cve_ratings();
@@ -161,6 +162,7 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
     let cvss = cvss_vector(&osv.severity).or_else(|| cvss_vector(package_scores)).map(ToOwned::to_owned);
     let mut invalid_ranges = Vec::new();
     let mut binary_fixes = BTreeSet::new();
+
     for product in osv.affected {
         let is_ubuntu_pro = product.is_ubuntu_pro();
         let binaries = product.suse_binaries();
@@ -171,6 +173,7 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
             affected_packages.push((package, is_ubuntu_pro));
             continue;
         }
+
         // Each source package of an advisory repeats the binaries of all.
         for (name, version) in binaries {
             if binary_fixes.insert((package.distro.clone(), name.clone(), version.clone())) {
@@ -181,11 +184,13 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
             }
         }
     }
+
     if affected_packages.is_empty()
         && let Some(reason) = invalid_ranges.first()
     {
         return Err(reason.clone().into());
     }
+
     let affected_packages = prefer_public_fixes(affected_packages);
     let content = if affected_packages.is_empty() {
         EntryContent::Skipped(SkipReason::NoPackage)
@@ -197,12 +202,14 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
             // Such an advisory is about one vulnerability, so all related IDs are names of it.
             aliases.extend(osv.related.into_iter().filter(|name| !is_package_specific(name)));
         }
+
         let stated_severity =
             first_known_severity([osv.database_specific.rating(), rating_from_scores(&osv.severity)]);
         let scored_severity = cvss.as_deref().map_or(Severity::Unknown, cvss_severity);
         let mut links = osv.references.iter().filter(|reference| !reference.url.is_empty());
         let advisory_link = links.clone().find(|reference| reference.kind == "ADVISORY");
         let reference = advisory_link.or(links.next()).map(|reference| reference.url.clone());
+
         EntryContent::Advisory(Box::new(Advisory {
             summary: truncate_summary(if osv.summary.is_empty() { &osv.details } else { &osv.summary }),
             severity: first_known_severity([scored_severity, stated_severity]),
@@ -231,11 +238,13 @@ fn prefer_public_fixes(affected: Vec<(AffectedPackage, bool)>) -> Vec<AffectedPa
         .filter(|(package, _)| has_fix(package))
         .map(|(package, is_ubuntu_pro)| (*is_ubuntu_pro, &package.distro, &package.name))
         .collect();
+
     let is_overridden = |(package, is_ubuntu_pro): &(AffectedPackage, bool)| {
         (*is_ubuntu_pro || !has_fix(package))
             && fixes.contains(&(!is_ubuntu_pro, &package.distro, &package.name))
     };
     let keep_flags: Vec<bool> = affected.iter().map(|package| !is_overridden(package)).collect();
+
     affected
         .into_iter()
         .zip(keep_flags)
@@ -295,9 +304,11 @@ impl OsvAffected {
         } else {
             None
         };
+
         let lists: Option<Vec<BTreeMap<String, String>>> =
             binaries.and_then(|json| serde_json::from_str(json.get()).ok());
         let binaries: Vec<_> = lists.into_iter().flatten().flatten().collect();
+
         // A list in another form, such as Ubuntu's, leaves the source package to be matched.
         if binaries.iter().all(|(name, version)| name != "binary_name" && version.contains('-')) {
             binaries
@@ -317,8 +328,10 @@ impl OsvAffected {
         } else {
             None
         };
+
         let lists: Option<Vec<BTreeMap<String, String>>> =
             json.and_then(|json| serde_json::from_str(json.get()).ok());
+
         // Older entries map the names to their versions.
         let names = |mut list: BTreeMap<String, String>| match list.remove("binary_name") {
             Some(name) => vec![name],
@@ -344,6 +357,7 @@ impl OsvAffected {
             if distro.is_empty() { Severity::Unknown } else { vendor_rating },
             cvss_vector(&self.severity).map_or(Severity::Unknown, cvss_severity),
         ]);
+
         let last_known_range = self.database_specific.last_known_affected_version_range;
         let mut ranges = Vec::new();
         for range in self.ranges.iter().filter(|range| range.kind != "GIT") {
@@ -355,9 +369,11 @@ impl OsvAffected {
                 Err(error) => invalid_ranges.push(error.0),
             }
         }
+
         if ranges.is_empty() && self.versions.is_empty() {
             return None;
         }
+
         // Azure Linux omits the distribution tag, without which the last affected build would sort too low.
         if let Some(tag) = azure_dist_tag(&distro) {
             for range in &mut ranges {
@@ -369,6 +385,7 @@ impl OsvAffected {
                 }
             }
         }
+
         // Chainguard fixes each architecture on its own.
         let is_cpu = |name: &&str| kind == PackageType::Apk && ["x86_64", "aarch64"].contains(name);
         Some(AffectedPackage {
@@ -390,6 +407,7 @@ impl OsvRange {
         if self.events.len() > MAX_RANGE_EVENTS {
             return Err(format!("a range has more than {MAX_RANGE_EVENTS} events").into());
         }
+
         let mut range_ends = Vec::new();
         for event in &self.events {
             let (version, bound) = match event {
@@ -401,6 +419,7 @@ impl OsvRange {
             };
             range_ends.push((scheme.parse(version)?, bound));
         }
+
         let mut ranges = Vec::new();
         for event in &self.events {
             let Event::Introduced(introduced) = event else { continue };
@@ -418,6 +437,7 @@ impl OsvRange {
                 nearest_end.map_or_else(|| parse_last_known_range(last_known), |(_, bound)| bound.clone());
             ranges.push(VersionRange { introduced: introduced.to_owned(), end: bound });
         }
+
         Ok(ranges)
     }
 }

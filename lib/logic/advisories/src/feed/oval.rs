@@ -25,6 +25,7 @@ pub fn parse_oval(
     if !text.trim_end().ends_with("oval_definitions>") {
         return Err("it does not end like an OVAL file".into());
     }
+
     if text.contains("\"oval:com.oracle.") {
         // Oracle's file has hundreds of megabytes, so only one definition at a time becomes a tree.
         for element in text.split_inclusive("</definition>") {
@@ -45,6 +46,7 @@ pub fn parse_oval(
     } else {
         return Err("its definitions are neither Oracle Linux's nor Azure Linux's".into());
     }
+
     Ok(())
 }
 
@@ -64,6 +66,7 @@ fn parse_oracle(definition: Node) -> Result<FeedEntry, FeedError> {
     for criteria in xml::children(definition, "criteria") {
         collect_fixes(criteria, "", "", &mut fixes);
     }
+
     let affected = fixes.into_iter().map(|((release, name, stream, _), fixed)| {
         let range = VersionRange::up_to(RangeEnd::Fixed(fixed.trim_prefix("0:").to_owned()));
         AffectedPackage {
@@ -73,8 +76,10 @@ fn parse_oracle(definition: Node) -> Result<FeedEntry, FeedError> {
             ..AffectedPackage::new(PackageType::Rpm, &format!("ol-{release}"), name, vec![range])
         }
     });
+
     let references = || elements(definition, "reference");
     let ids = references().filter_map(|reference| reference.attribute("ref_id"));
+
     // The erratum's severity is that of its worst CVE.
     let ratings = elements(definition, "cve")
         .filter_map(|cve| Some((xml::text(cve), parse_rating(cve.attribute("impact")?))));
@@ -101,6 +106,7 @@ fn collect_fixes<'a>(criteria: Node<'a, '_>, release: &'a str, stream: &'a str, 
     let release = between("Oracle Linux ", " is installed").unwrap_or(release);
     let stream = between("Module ", " is enabled").unwrap_or(stream);
     let versions = comments().filter_map(|comment| comment.split_once(" is earlier than "));
+
     if !release.is_empty() {
         for (name, version) in versions {
             // One architecture may have got the fix in a later build. The other never reaches that version.
@@ -110,6 +116,7 @@ fn collect_fixes<'a>(criteria: Node<'a, '_>, release: &'a str, stream: &'a str, 
             }
         }
     }
+
     for child in xml::children(criteria, "criteria") {
         collect_fixes(child, release, stream, fixes);
     }
@@ -124,6 +131,7 @@ fn parse_azure(definition: Node, by_id: &HashMap<&str, Node>) -> Result<Advisory
     let mut name = String::new();
     let mut distro = None;
     let mut range = VersionRange::up_to(RangeEnd::Open);
+
     for criterion in elements(definition, "criterion") {
         let test = follow(criterion, "test_ref")?;
         name = element_text(follow(test, "object_ref")?, "name");
@@ -131,6 +139,7 @@ fn parse_azure(definition: Node, by_id: &HashMap<&str, Node>) -> Result<Advisory
         let version = xml::text(evr);
         let version = version.trim_prefix("0:").to_owned();
         distro = distro.or_else(|| release_by_dist_tag(&version));
+
         match evr.attribute("operation").unwrap_or_default() {
             "less than" => range.end = RangeEnd::Fixed(version),
             "less than or equal" => range.end = RangeEnd::LastAffected(version),
@@ -141,6 +150,7 @@ fn parse_azure(definition: Node, by_id: &HashMap<&str, Node>) -> Result<Advisory
             other => return Err(format!("unknown operation {other:?}").into()),
         }
     }
+
     let distro = distro.ok_or("no version in it names a release")?;
     let is_applicable = element_text(definition, "patchable") != "Not Applicable";
     let ranges = if is_applicable { vec![range] } else { Vec::new() };
@@ -149,6 +159,7 @@ fn parse_azure(definition: Node, by_id: &HashMap<&str, Node>) -> Result<Advisory
         severity: parse_rating(&element_text(definition, "severity")),
         ..AffectedPackage::new(PackageType::Rpm, &distro, &name, ranges)
     };
+
     let id = elements(definition, "reference")
         .find_map(|reference| reference.attribute("ref_id"))
         .ok_or("it names no CVE")?;

@@ -33,6 +33,7 @@ pub fn parse_photon(
 ) -> Result<(), FeedError> {
     let items: Vec<Value> = serde_json::from_slice(bytes)?;
     let fixed_versions = items.iter().filter_map(|item| item["res_ver"].as_str());
+
     // A release inherits some builds from the one before it.
     let distro = fixed_versions
         .filter_map(release_by_dist_tag)
@@ -58,6 +59,7 @@ impl Item {
             (_, "" | NOT_APPLICABLE) => vec![VersionRange::up_to(RangeEnd::Open)],
             (_, fixed) => vec![VersionRange::up_to(RangeEnd::Fixed(fixed.to_owned()))],
         };
+
         // A score of 0 stands for none.
         let severity = self.cve_score.filter(|score| *score > 0.0).map_or(Severity::Unknown, score_severity);
         let package =

@@ -28,6 +28,7 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
     let document = Document::parse(front_matter).map_err(|error| error.message().to_owned())?;
     let field = |name: &str| document.get("advisory").and_then(|advisory| advisory.get(name));
     let field_text = |name: &str| field(name).and_then(Toml::as_str).map(ToOwned::to_owned);
+
     let requirements =
         |name: &str| string_array(document.get("versions").and_then(|versions| versions.get(name)));
     let id = field_text("id").ok_or("it has no id")?;
@@ -36,9 +37,11 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
     if field("withdrawn").is_some() {
         return Ok(FeedEntry { modified, content: EntryContent::Skipped(SkipReason::Withdrawn) });
     }
+
     let requirements: Vec<String> =
         requirements("patched").into_iter().chain(requirements("unaffected")).collect();
     let cvss = field_text("cvss");
+
     // Unmaintained crates and notices are informational, not vulnerabilities.
     let is_notice = matches!(field("informational").and_then(Toml::as_str), Some("unmaintained" | "notice"));
     let scored_severity = cvss.as_deref().map_or(Severity::Unknown, cvss_severity);
@@ -55,6 +58,7 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
         binaries: Vec::new(),
         severity: if is_notice { Severity::Info } else { Severity::Unknown },
     };
+
     let title = markdown.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default();
     let content = EntryContent::Advisory(Box::new(Advisory {
         aliases: string_array(field("aliases")),
@@ -104,6 +108,7 @@ fn affected_ranges(requirements: &[String]) -> Result<Vec<VersionRange>, ParseEr
             _ => Ordering::Equal,
         }
     });
+
     let mut ranges = Vec::new();
     let mut affected_start = String::new();
     for safe_ranges in safe_ranges {
@@ -116,6 +121,7 @@ fn affected_ranges(requirements: &[String]) -> Result<Vec<VersionRange>, ParseEr
             None => return Ok(ranges),
         }
     }
+
     ranges.push(VersionRange { introduced: affected_start, end: RangeEnd::Open });
     Ok(ranges)
 }
@@ -129,6 +135,7 @@ fn parse_requirement(requirement: &str) -> Result<SafeRange, ParseError> {
         let operator = &part[..part.len() - without_operator.len()];
         let version = without_operator.trim();
         Scheme::Semver.parse(version)?;
+
         let bound = version.to_owned();
         if !operator.starts_with('<') {
             safe_range.first_safe_version = if operator == ">" { successor(version) } else { bound.clone() };
@@ -138,6 +145,7 @@ fn parse_requirement(requirement: &str) -> Result<SafeRange, ParseError> {
                 RangeEnd::Fixed(bound.clone())
             };
         }
+
         match operator {
             ">" | ">=" => {}
             "<" => safe_range.end_version = Some(bound),
@@ -146,6 +154,7 @@ fn parse_requirement(requirement: &str) -> Result<SafeRange, ParseError> {
             _ => safe_range.end_version = Some(bump_component(version, caret_index(version))),
         }
     }
+
     Ok(safe_range)
 }
 
@@ -206,6 +215,7 @@ mod tests {
         );
         assert_eq!(describe_affected(&["> 1.2.3"]), "<= 1.2.3");
         assert_eq!(describe_affected(&["<= 1.2.3"]), ">= 1.2.4-0");
+
         assert_eq!(describe_affected(&["< 0.7.0, >= 0.6.1"]), "< 0.6.1 | >= 0.7.0");
         assert_eq!(
             describe_affected(&["=1.0.0-rc.1", "1.2"]),

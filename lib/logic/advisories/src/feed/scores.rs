@@ -36,12 +36,14 @@ pub fn parse_kev(text: &str) -> Result<ExploitedVulnerabilities, FeedError> {
         let cves = catalog.vulnerabilities.into_iter().map(|entry| entry.cve).collect();
         return Ok(ExploitedVulnerabilities { date: catalog.date, cves });
     }
+
     let (header, rows) = text.split_once('\n').unwrap_or((text, ""));
     let first_column =
         |text: &str| text.split(',').next().unwrap_or_default().trim().trim_matches('"').to_owned();
     if first_column(header) != "cveID" {
         return Err("its first column is not cveID".into());
     }
+
     // Later columns may contain line breaks; such continuation lines do not start with a CVE.
     let cves = rows.lines().map(first_column).filter(|cve| cve.starts_with("CVE-")).collect();
     Ok(ExploitedVulnerabilities { date: String::new(), cves })
@@ -79,9 +81,11 @@ pub fn parse_epss<'a>(text: &'a str, mut on_score: impl FnMut(EpssScore<'a>)) ->
         if line.starts_with("cve,") || line.is_empty() {
             continue;
         }
+
         let mut csv_columns = line.split(',');
         let cve = csv_columns.next().filter(|cve| cve.starts_with("CVE-"));
         let probability = csv_columns.next().and_then(|field| field.parse::<f64>().ok());
+
         match (cve, probability) {
             (Some(cve), Some(probability)) if (0.0..=1.0).contains(&probability) => {
                 let ppm = format!("{:.0}", probability * 1e6).parse().unwrap_or_default();
@@ -90,6 +94,7 @@ pub fn parse_epss<'a>(text: &'a str, mut on_score: impl FnMut(EpssScore<'a>)) ->
             _ => return Err(format!("line {}: no CVE with its probability", number + 1).into()),
         }
     }
+
     Ok(date)
 }
 

@@ -83,6 +83,7 @@ fn convert_repository(repository: &Repository) -> Result<Vec<FeedEntry>, FeedErr
                 continue;
             }
         };
+
         for (version, names) in pkg.secfixes.unwrap_or_default() {
             let Value::Array(names) = names else {
                 if !names.is_null() {
@@ -93,6 +94,7 @@ fn convert_repository(repository: &Repository) -> Result<Vec<FeedEntry>, FeedErr
                 }
                 continue;
             };
+
             let ranges = match version.as_str() {
                 "0" => Vec::new(),
                 // The lists are written by hand. `1.18.-r2` would sort after every revision of 1.18.
@@ -102,6 +104,7 @@ fn convert_repository(repository: &Repository) -> Result<Vec<FeedEntry>, FeedErr
             feed_entries.extend(lines.map(|line| parse_fix_line(line, &pkg.name, &distro, &ranges)));
         }
     }
+
     Ok(feed_entries)
 }
 
@@ -123,6 +126,7 @@ fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRang
         binaries: Vec::new(),
         severity: Severity::Unknown,
     };
+
     let advisory = Advisory {
         aliases: ids.collect(),
         summary: String::new(),
@@ -163,6 +167,7 @@ mod tests {
                 EntryContent::Skipped(_) => String::new(),
             })
         };
+
         assert_eq!(distro(r#""distroversion":"v3.22""#).unwrap(), "alpine-3.22");
         assert_eq!(distro(r#""urlprefix":"https://packages.wolfi.dev","reponame":"os""#).unwrap(), "wolfi");
         assert_eq!(

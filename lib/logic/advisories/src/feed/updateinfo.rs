@@ -37,6 +37,7 @@ fn parse_update(id: &str, update: Node) -> Result<FeedEntry, FeedError> {
         tags.find(|distro| distro.starts_with("amzn-")).ok_or("it names no package of Amazon Linux")?;
     let issued = element_date(update, "issued").unwrap_or_default();
     let severity = parse_rating(&element_text(update, "severity"));
+
     let mut affected = Vec::new();
     for package in elements("package") {
         let attribute =
@@ -45,6 +46,7 @@ fn parse_update(id: &str, update: Node) -> Result<FeedEntry, FeedError> {
         if name.contains("-debuginfo") || name.ends_with("-debugsource") {
             continue;
         }
+
         let epoch = package.attribute("epoch").filter(|epoch| !matches!(*epoch, "" | "0"));
         let epoch = epoch.map_or_default(|epoch| format!("{epoch}:"));
         let fixed = RangeEnd::Fixed(format!("{epoch}{}-{}", attribute("version")?, attribute("release")?));
@@ -54,6 +56,7 @@ fn parse_update(id: &str, update: Node) -> Result<FeedEntry, FeedError> {
             ..AffectedPackage::new(PackageType::Rpm, &distro, name, vec![VersionRange::up_to(fixed)])
         });
     }
+
     let references = elements("reference").filter_map(|reference| reference.attribute("id"));
     let advisory = Advisory {
         id: id.to_owned(),

@@ -35,6 +35,7 @@ impl Cut {
                 _ => continue,
             };
         }
+
         Self { positions: source.positions.clone(), fresh_at_ms, waiting_since }
     }
 
@@ -135,6 +136,7 @@ impl Follower<'_> {
                 times.push((name.as_str(), *time_ms));
             }
         }
+
         self.marked_at = Some(Instant::now());
         self.copies.mark_fresh(&times)
     }

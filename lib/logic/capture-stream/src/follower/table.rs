@@ -61,6 +61,7 @@ impl Table {
             }
             return Ok(());
         };
+
         match (&mut self.taken, columns) {
             (_, Some(columns))
                 if position.number == 0 && position > current && position.snapshot >= latest_snapshot =>
@@ -83,6 +84,7 @@ impl Table {
             }
             _ => return Ok(()),
         }
+
         if ends_snapshot {
             self.flush(copies, keep)?;
             self.commit(copies)?;
@@ -95,10 +97,12 @@ impl Table {
         if self.pending_bytes == 0 {
             return Ok(());
         }
+
         let Some(taken) = self.taken.as_mut() else { return Ok(()) };
         let pending = std::mem::take(&mut self.pending);
         let mut rejects = std::mem::take(&mut self.pending_rejects);
         self.pending_bytes = 0;
+
         let mut decoder = Decoder::default();
         rejects.extend(match self.stored.as_ref().filter(|_| !self.is_in_snapshot) {
             None => {
@@ -114,6 +118,7 @@ impl Table {
                 write(&pending, decode, |changes| copies.apply(&self.topic, base, &taken.columns, changes))?
             }
         });
+
         taken.rejected += rejects.len() as u64;
         if !rejects.is_empty() {
             keep(&self.topic, rejects)?;
@@ -137,6 +142,7 @@ impl Table {
         if later_count >= self.pending.len() {
             return Ok(());
         }
+
         let later = self.pending.split_off(self.pending.len() - later_count);
         let last_position = std::mem::replace(&mut taken.position, cut);
         let next_offset = std::mem::replace(&mut taken.offset, later[0].0);
@@ -146,6 +152,7 @@ impl Table {
             taken.position = last_position;
             taken.offset = next_offset;
         }
+
         self.pending_bytes = later.iter().map(|(_, value)| value.len()).sum();
         self.pending = later;
         Ok(())
@@ -178,6 +185,7 @@ fn write<'a, T>(
             rejects.push(reject(*offset, value, RowError::whole_row("not a change record")));
         }
     }
+
     rejects.extend(
         store(&items)?.into_iter().map(|(index, error)| reject(origins[index].0, origins[index].1, error)),
     );

@@ -76,11 +76,13 @@ impl Batch {
                 _ => {}
             }
         }
+
         if generation.id < self.generation {
             return;
         } else if generation.id > self.generation {
             *self = Self::new(generation.id);
         }
+
         self.snapshot_count = generation.count;
         self.has_later_result |= !generation.is_snapshot;
         let is_newer = |columns: &&[u8]| {
@@ -91,11 +93,13 @@ impl Batch {
         if let Some(columns) = columns.filter(is_newer) {
             self.columns = Some((origin.time_ms, columns.to_vec()));
         }
+
         self.bytes += key.unwrap_or_default().len() + value.unwrap_or_default().len();
         let row = value.map(|value| String::from_utf8_lossy(value).into_owned());
         let Some(key) = key else { return self.without_key.extend(row) };
         let latest = self.by_key.entry(String::from_utf8_lossy(key).into_owned()).or_default();
         latest.was_in_snapshot |= generation.is_snapshot && row.is_some();
+
         // A key moves when its topic gets more partitions.
         if latest.origin.partition == origin.partition || latest.origin.time_ms <= origin.time_ms {
             latest.origin = origin;
@@ -169,6 +173,7 @@ mod tests {
                 [(GENERATION_HEADER, Some(words[4].as_bytes()))].into_iter(),
             );
         }
+
         batch
     }
 
@@ -182,6 +187,7 @@ mod tests {
             "1 1 y old 5 1",
         ];
         assert!(!batch(&start).has_snapshot());
+
         let whole = batch(&[&start[..], &["1 2 b 2 7 2 snapshot", "0 5 a - 7 2"]].concat());
         assert!(whole.has_snapshot());
         assert_eq!(whole.rows().collect::<Vec<_>>(), ["2", "3"]);

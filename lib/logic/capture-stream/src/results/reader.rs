@@ -44,6 +44,7 @@ impl Reader<'_> {
         let mut received_at = Instant::now();
         let mut is_compacted = false;
         let mut message_count = 0;
+
         while !unread.is_empty() && !is_full(&batch) {
             if self.stop.is_requested() {
                 return Err(Error::unavailable(self.context, self.stop.reason()));
@@ -71,10 +72,12 @@ impl Reader<'_> {
                     }
                     _ => continue,
                 };
+
             let end = ends[&partition];
             if next_offset >= end {
                 unread.remove(&partition);
             }
+
             offsets.insert(partition, next_offset.min(end));
             received_at = Instant::now();
         }

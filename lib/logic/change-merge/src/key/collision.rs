@@ -61,6 +61,7 @@ impl<'a> Steps<'a> {
                 StepKind::Tombstone => Age::Newer,
                 _ => version.age_of_change(step.position, true),
             };
+
             // An earlier flush may have stored another row of the same snapshot.
             let is_same_snapshot = step.kind == StepKind::Snapshot
                 && age(&stored.version) == Age::Duplicate
@@ -68,10 +69,12 @@ impl<'a> Steps<'a> {
             if age(floor) != Age::Newer || age(&stored.version) != Age::Newer && !is_same_snapshot {
                 continue;
             }
+
             let is_arrival = matches!(step.kind, StepKind::Snapshot | StepKind::Arrival);
             let earlier = std::mem::replace(&mut last_arrival, is_arrival.then_some(step));
             let meets_stored_row = std::mem::take(&mut has_stored_row);
             let is_change = step.kind == StepKind::Arrival;
+
             findings.extend(match (earlier, step.identity) {
                 _ if !is_arrival => None,
                 (Some(earlier), Some(_)) => {
@@ -103,6 +106,7 @@ impl<'a> Steps<'a> {
                 }
             });
         }
+
         findings
     }
 }

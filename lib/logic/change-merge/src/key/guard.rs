@@ -103,6 +103,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         if change.op == Op::Insert || !has_identity {
             return Vec::new();
         }
+
         let columns = match change.before.as_deref() {
             Some(before) => field_names(before),
             None => declared_key.unwrap_or_default().to_vec(),
@@ -129,6 +130,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         if !KeyFit::new(&self.target_key, key).may_collide() {
             return None;
         }
+
         let identity = change.after.as_deref().and_then(|after| row_identity(after, key));
         // A key of the same length that the rows lack was renamed on the way.
         let is_checked = identity.is_some()
@@ -152,6 +154,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             let key = std::mem::take(&mut message_key);
             merger.message_key.get_or_insert_with(|| (key, change.position.clone()));
         }
+
         let is_unchecked = lookup_columns.is_empty() && source_key.is_none() && message_key.is_empty();
         match key {
             Some(key) if self.queue.is_empty() && is_unchecked => {
@@ -177,6 +180,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         if self.queue.is_empty() {
             return merger.push_tombstone(key, line);
         }
+
         let key = Some(key);
         let lookup_columns = Vec::new();
         self.push(Entry {
@@ -242,6 +246,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             if let Some(position) = keyed_since {
                 self.check_message_keys(&queue, position, target)?;
             }
+
             let mut lookups = queue.iter().enumerate().filter(|(_, entry)| !entry.lookup_columns.is_empty());
             let columns = lookups.next().map_or_default(|(_, entry)| entry.lookup_columns.clone());
             let other = lookups.find(|(_, entry)| entry.lookup_columns != columns);
@@ -249,6 +254,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             if !columns.is_empty() {
                 find_old_keys(&mut queue, &columns, target)?;
             }
+
             self.check_collisions(&queue, &state.floor, target)?;
             for Entry { change, key, old_key, line, .. } in std::mem::replace(&mut queue, rest) {
                 match (change, key) {
@@ -258,6 +264,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -275,6 +282,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         let Some(Entry { other_message_key: key, line, .. }) = entries.iter().find(has_new_key) else {
             return Ok(());
         };
+
         let reason = format!(
             "the key of the source was ({}), and is ({})",
             self.target_key.join(", "),
@@ -305,6 +313,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             if let Some(old_key) = old_key {
                 push(old_key, StepKind::Departure);
             }
+
             match change {
                 None => push(key, StepKind::Tombstone),
                 Some(change) if change.after.is_none() => push(key, StepKind::Departure),
@@ -322,6 +331,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
                 Some(_) => {}
             }
         }
+
         let keys: Vec<K> = steps.keys().map(|key| (*key).clone()).collect();
         let mut stored = if keys.is_empty() { HashMap::new() } else { target.fetch(&keys, &[])? };
         let mut suspects = Vec::new();
@@ -337,12 +347,14 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
                 }
             }
         }
+
         if !suspects.is_empty() {
             let found = target.find_keys(source_key, &suspects)?;
             let found: HashSet<_> = found.iter().map(|(identity, key)| (&**identity, Some(key))).collect();
             let others = suspects.iter().zip(suspect_lines).filter(|(suspect, _)| !found.contains(*suspect));
             collisions.extend(others.map(|(_, line)| line));
         }
+
         let first = collisions.into_iter().min_by_key(|line| (line.input, line.number));
         let Some(line) = first else { return Ok(()) };
         let change = entries.iter().find(|entry| entry.line == *line).and_then(|entry| entry.change.as_ref());
@@ -369,12 +381,14 @@ fn find_old_keys<T: KeyLookup>(
         wanted.extend(old.as_deref().filter(|old| seen.insert(*old)).map(|old| (old, entry.key.as_ref())));
         seen.extend(new.as_deref());
     }
+
     let mut rows = HashMap::<String, Vec<T::Key>>::new();
     let mut identities_by_key = HashMap::new();
     for (identity, key) in if wanted.is_empty() { Vec::new() } else { target.find_keys(columns, &wanted)? } {
         identities_by_key.insert(key.clone(), identity.clone());
         rows.entry(identity).or_default().push(key);
     }
+
     for (entry, [old, new]) in entries.iter_mut().zip(identities) {
         if let Some(old) = old {
             let candidates = rows.entry(old.clone()).or_default();
@@ -387,12 +401,14 @@ fn find_old_keys<T: KeyLookup>(
                     KeyError { reason, source_key: columns.to_vec(), is_in_snapshot: false },
                 )?;
             }
+
             entry.old_key =
                 index.or((candidates.len() == 1).then_some(0)).map(|index| candidates.remove(index));
             if entry.key.is_none() {
                 entry.key.clone_from(&entry.old_key);
             }
         }
+
         for key in entry.old_key.iter().chain(&entry.key) {
             let former_keys = identities_by_key.remove(key).and_then(|identity| rows.get_mut(&identity));
             if let Some(keys) = former_keys {
@@ -404,6 +420,7 @@ fn find_old_keys<T: KeyLookup>(
             rows.entry(new).or_default().push(key.clone());
         }
     }
+
     Ok(())
 }
 

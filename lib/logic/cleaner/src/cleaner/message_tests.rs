@@ -30,6 +30,7 @@ fn transform(cleaner: &mut Cleaner, message: &Value) -> Value {
     let mut outer = message.clone();
     let value = message["value"].to_string();
     outer["value"] = Value::Null;
+
     let outer = outer.to_string();
     let mut outer = Row::parse(outer.as_bytes()).unwrap();
     let mut value = Row::parse(value.as_bytes()).ok();
@@ -173,6 +174,7 @@ fn rules_that_name_the_path_to_the_row_reach_the_key() {
         (transform, 1, "[jq: '.after // empty', hash: {fields: [email]}]"),
         (transform, 2, "hash: {fields: [payload.after.email]}"),
     ];
+
     let hash = pipe(&mut cleaner("hash: {fields: [email]}"), &row(EMAIL))["email"].clone();
     for (way, form, rules) in cases {
         let cleaned = run(way, rules, &rows_and_tombstone("%", VALUES[form]));
@@ -226,6 +228,7 @@ fn the_key_of_the_source_guards_changes_outside_of_messages() {
         assert!(pipe(&mut cleaner, &insert(&row(EMAIL))).is_object());
         assert_eq!(pipe(&mut cleaner, last).is_string(), is_rejected, "{rules} {last}");
     }
+
     assert!(pipe(&mut cleaner("drop: [email]"), &key_only).is_string());
 }
 

@@ -76,6 +76,7 @@ fn a_flattened_change_keeps_its_markers_and_placeholders() {
         let delete = json!({"id": 1, "name": null, "iban": null, "__op": "d"});
         assert_eq!(clean(rules, &wrap(&delete)), wrap(&json!({"id": 1, "iban": null, "__op": "d"})));
     }
+
     let unmarked = json!({"id": 1, "note": unchanged});
     assert_eq!(clean("hash: {fields: [note]}", &unmarked), unmarked);
     let wrapped = message("1", &json!({"id": 1, "note": unchanged, "__deleted": "false"}));
@@ -93,6 +94,7 @@ fn filters_do_not_leave_a_flattened_row_behind() {
         row("web", "c", "false"),
     ];
     assert_eq!(clean_all("dedupe: {key: [id], last: 9}", &changes), changes);
+
     assert_eq!(clean("discard: {kind: [shop]}", &changes[1]), changes[2]);
     assert_eq!(clean("discard: {kind: [shop]}", &changes[2]), changes[2]);
     assert_eq!(clean("jq: '{id}'", &changes[2]), json!({"id": 1, "__op": "d", "__deleted": "true"}));
@@ -147,6 +149,7 @@ fn an_update_that_leaves_a_filter_becomes_a_delete() {
             clean(&rules, &row_change("u", &Value::Null, &test_row)),
             delete(&row("test", MASKED_IBAN))
         );
+
         assert_eq!(
             clean(&rules, &row_change("u", &test_row, &live_row)),
             row_change("u", &row("test", MASKED_IBAN), &row("live", MASKED_IBAN))
@@ -199,6 +202,7 @@ fn an_unchanged_long_value_stays_unchanged() {
     ] {
         assert_eq!(clean(rule, &raw_update), update(json!({"id": 1}), unchanged), "{rule}");
     }
+
     assert!(
         clean("format: {text: '{id}{body}'}", &raw_update)
             .as_str()
@@ -221,6 +225,7 @@ fn keys_and_headers_that_repeat_a_masked_column_are_masked() {
             assert_eq!(clean(rule, &record(key, IBAN)), record(key, MASKED_IBAN), "{rule} {key}");
         }
     }
+
     assert_eq!(clean("drop: [iban]", &record("@", IBAN))["key"], Value::Null);
     let same_as_key = message("1", &insert(&json!({"flag": 1, "id": 1})));
     assert_eq!(clean("drop: [flag]", &same_as_key)["key"], "1");
@@ -247,6 +252,7 @@ fn rules_that_name_the_envelope_apply_to_it() {
         clean("hash: {fields: [before.iban, after.iban]}", &update),
         clean("hash: {fields: [iban]}", &update)
     );
+
     assert_eq!(clean("[jq: '.after', mask: {iban: 2}]", &update), masked_row);
     assert_eq!(clean("[keep: [after], mask: {iban: 2}]", &update), json!({"after": masked_row}));
     assert_eq!(clean("discard: {op: [d]}", &delete(&raw_row)), "filtered");
@@ -268,9 +274,11 @@ fn a_mask_is_unmatched_if_rows_that_are_written_lack_its_field() {
             assert!(is_unmatched(rule, std::slice::from_ref(&record)), "{rule} {record}");
         }
     }
+
     assert!(is_unmatched("mask: {iban: 2}", &[delete(&json!({"iban_no": IBAN}))]));
     assert!(is_unmatched("mask: {iban: 2}", &[delete(&json!({"id": 1, "konto": IBAN}))]));
     assert!(is_unmatched("mask: {after.iban: 2}", &[insert(&row)]));
+
     for (rule, records) in [
         ("mask: {/iban: 2}", vec![row.clone()]),
         ("mask: {meta.iban: 2}", vec![row.clone()]),
@@ -303,6 +311,7 @@ fn the_columns_of_the_source_tell_an_optional_field_from_a_wrong_one() {
     let columns =
         streaming_records::SourceColumns::parse(r#"{"columns":{"id":"int","meta":"json"}}"#).unwrap();
     let row = json!({"id": 1, "meta": {}});
+
     for (rule, is_wrong) in [("mask: {meta.phone: 3}", false), ("mask: {phone: 3}", true)] {
         for record in [row.clone(), insert(&row)] {
             let mut cleaner = cleaner(rule);
@@ -378,6 +387,7 @@ fn checks_read_an_encoded_decimal_as_a_number_and_leave_it_encoded() {
     ] {
         assert_eq!(clean(&format!("[{rule}]"), &record), record, "{rule}");
     }
+
     for rules in ["[discard: {rate: [1255]}]", "[rename: {amount: sum}, jq: 'select(.sum > 100)']"] {
         assert_eq!(clean(rules, &record), clean("[discard: {id: [7]}]", &record), "{rules}");
     }

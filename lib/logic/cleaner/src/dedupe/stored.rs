@@ -89,6 +89,7 @@ impl DedupeState {
             }
             parts.push((part, text));
         }
+
         parts
     }
 }

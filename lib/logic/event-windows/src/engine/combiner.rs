@@ -35,11 +35,13 @@ impl Combiner {
     /// which take as long to merge as to add.
     pub fn new(plan: &Plan) -> Option<Self> {
         const EXPECTED_GROUPS: usize = 56;
+
         let is_large =
             |aggregate: &Aggregate| matches!(aggregate, Aggregate::Distinct | Aggregate::Quantile(_));
         if matches!(plan.windows, Windows::Session { .. }) || plan.aggregates.iter().any(is_large) {
             return None;
         }
+
         plan.validate().ok()?;
         Some(Self {
             assigner: WindowAssigner::new(plan.windows),
@@ -65,6 +67,7 @@ impl Combiner {
         self.latest_us = self.latest_us.max(time_us);
         let key_id = self.key_id(key);
         let mut start = self.assigner.latest_start_cached(time_us);
+
         while self.assigner.end(start) > time_us {
             let offset = match self.offsets.get(&(start, key_id)) {
                 Some(offset) => *offset,
@@ -134,12 +137,14 @@ impl Engine {
         let first_start = groups.iter().map(|(start, _)| *start).min();
         let first_end_us = first_start.map_or(i64::MAX, |start| self.assigner.end(start));
         let WindowStore::Panes(panes) = &mut self.store else { return false };
+
         if self.is_pre_aggregator
             || self.partitions.len() != 1
             || watermark_us >= first_end_us.min(self.next_fire_us)
         {
             return false;
         }
+
         let mut accumulators = accumulators.into_iter();
         for (start, key_range) in groups {
             let window = (start, self.assigner.end(start));
@@ -155,6 +160,7 @@ impl Engine {
                 pane.groups.insert(key.into(), Group { accumulators: partials.collect(), emitted_rows: 0 });
             }
         }
+
         self.observe_time(0, latest_us, &mut |_| {});
         true
     }
@@ -174,6 +180,7 @@ mod tests {
             Plan { windows, watermark_delay_us: 0, lateness_us: 0, emit: crate::Emit::Final, aggregates };
         let mut combiner = Combiner::new(&plan).unwrap();
         let mut ids = HashSet::new();
+
         for length in 0..40 {
             // The last index changes no byte.
             for changed in 0..=length {

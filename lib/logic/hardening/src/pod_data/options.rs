@@ -46,6 +46,7 @@ pub(super) fn read_runtime_config<F: Files + ?Sized>(system: &F) -> String {
             patterns.push(format!("/proc/{pid}/cmdline"));
         }
     }
+
     let mut config_text = read_matching(system, &patterns);
     for _ in 0..MAX_REFERENCE_DEPTH {
         let expanded_text = expand_variables(&config_text);
@@ -58,6 +59,7 @@ pub(super) fn read_runtime_config<F: Files + ?Sized>(system: &F) -> String {
         }
         config_text += &read_matching(system, &referenced_patterns);
     }
+
     expand_variables(&config_text).replace("K3S_DATA_DIR", "data-dir").replace("RKE2_DATA_DIR", "data-dir")
 }
 
@@ -92,6 +94,7 @@ fn expand_variables(text: &str) -> String {
             expanded_text += chunk;
         }
     }
+
     expanded_text
 }
 
@@ -109,6 +112,7 @@ pub(super) fn paths_for_key(text: &str, key: &str) -> Vec<String> {
             {
                 continue;
             }
+
             let mut is_list = false;
             loop {
                 let value_text = rest.trim_start_matches(|c| is_punctuation(c) || (is_list && c == ','));
@@ -116,6 +120,7 @@ pub(super) fn paths_for_key(text: &str, key: &str) -> Vec<String> {
                 if !value_text.starts_with('/') {
                     break;
                 }
+
                 is_list |= separator_text.contains('[');
                 let is_quoted = separator_text.ends_with(['"', '\'']);
                 let is_end = |c: char| {
@@ -130,6 +135,7 @@ pub(super) fn paths_for_key(text: &str, key: &str) -> Vec<String> {
             }
         }
     }
+
     paths
 }
 

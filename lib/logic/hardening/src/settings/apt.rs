@@ -40,6 +40,7 @@ pub(super) fn read_options<F: Files + ?Sized>(system: &F) -> Result<BTreeMap<Str
             }
         }
     }
+
     Ok(options)
 }
 
@@ -63,6 +64,7 @@ fn parse(file: &str, text: &str) -> impl DoubleEndedIterator<Item = Statement> +
             _ => {}
         }
     }
+
     statements.sort_by_key(|(line, _)| *line);
     statements.into_iter().map(|(_, statement)| statement)
 }

@@ -91,6 +91,7 @@ fn module_arguments(
 
 fn pwquality_overrides<F: Files + ?Sized>(system: &F, name: &str) -> Result<Overrides, F::Error> {
     const MODULE: &str = "pam_pwquality.so";
+
     let entries = pam::read_all(system)?;
     let is_installed = system.exists(PWQUALITY_CONF)
         || system.exists(&format!("{PWQUALITY_CONF}.d"))
@@ -104,6 +105,7 @@ fn pwquality_overrides<F: Files + ?Sized>(system: &F, name: &str) -> Result<Over
             .iter()
             .any(|entry| entry.group == "password" && entry.has_module(module) && entry.control != "optional")
     };
+
     if !is_installed {
         overrides.file_role = FileRole::NotInstalled;
     } else if requires("pam_unix.so") && !requires(MODULE) {

@@ -42,10 +42,12 @@ pub(super) fn read<F: Files + ?Sized>(system: &F, name: &str) -> Result<Option<C
             if !is_valid {
                 return Ok(last_value);
             }
+
             if key.eq_ignore_ascii_case(name) {
                 last_value = Some(ConfigValue { file: file.clone(), line, text: value.to_owned() });
             }
         }
     }
+
     Ok(last_value)
 }

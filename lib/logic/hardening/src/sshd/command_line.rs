@@ -48,6 +48,7 @@ impl Located {
                 _ => word.push(character),
             }
         }
+
         words
     }
 
@@ -66,6 +67,7 @@ pub(super) fn read<F: Files + ?Sized>(system: &F) -> Result<CommandLine, F::Erro
     if let Some(arguments) = unit_arguments(system)? {
         return Ok(parse_arguments(arguments));
     }
+
     let mut arguments = Vec::new();
     let openrc_variables = read_variables(system, "/etc/conf.d/sshd")?;
     let config_in_directory =
@@ -74,6 +76,7 @@ pub(super) fn read<F: Files + ?Sized>(system: &F) -> Result<CommandLine, F::Erro
     if let Some(config) = config.or_else(|| openrc_variables.get("SSHD_CONFDIR").map(config_in_directory)) {
         arguments.extend([config.with_text("-f"), config]);
     }
+
     for (file, variable) in SCRIPT_ARGUMENTS {
         arguments.extend(read_variables(system, file)?.get(variable).map_or_default(Located::words));
     }
@@ -86,6 +89,7 @@ fn unit_arguments<F: Files + ?Sized>(system: &F) -> Result<Option<Vec<Located>>,
     let Some(unit_file) = unit.filter(|_| InitSystem::detect(system) != InitSystem::OpenRc) else {
         return Ok(None);
     };
+
     // On Debian, one name is an alias of the other, and the drop-ins of both apply.
     let mut drop_ins = ["ssh.service", "sshd.service"].map(|unit| init::unit_drop_ins(system, unit)).concat();
     drop_ins.sort_by(|left, right| left.rsplit('/').next().cmp(&right.rsplit('/').next()));
@@ -106,9 +110,11 @@ fn unit_arguments<F: Files + ?Sized>(system: &F) -> Result<Option<Vec<Located>>,
             }
         }
     }
+
     for file in environment_files.iter().flat_map(|pattern| system.glob(pattern.trim_start_matches('-'))) {
         variables.extend(read_variables(system, &file)?);
     }
+
     let expand = |word: Located| match word.text.strip_prefix('$') {
         // `${NAME}` is one argument, and `$NAME` is split.
         Some(name) if name.starts_with('{') => {
@@ -137,6 +143,7 @@ fn read_lines<F: Files + ?Sized>(system: &F, file: &str) -> Result<Vec<Located>,
         }
         is_continued = text.ends_with('\\');
     }
+
     Ok(lines)
 }
 
@@ -161,9 +168,11 @@ fn parse_arguments(arguments: Vec<Located>) -> CommandLine {
                 .options
                 .extend(directives.map(|line| Directive { line_number: source.line, ..line }));
         };
+
         if flags.contains('q') {
             add_directive(&argument, "LogLevel QUIET");
         }
+
         let Some((letter, attached_value)) = option.split_at_checked(1) else { continue };
         let value = if attached_value.is_empty() {
             arguments.next()
@@ -177,5 +186,6 @@ fn parse_arguments(arguments: Vec<Located>) -> CommandLine {
             _ => {}
         }
     }
+
     command_line
 }

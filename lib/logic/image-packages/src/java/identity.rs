@@ -113,6 +113,7 @@ impl IdentityHints {
                 ),
             }
         }
+
         self.manifest = attributes;
     }
 
@@ -127,6 +128,7 @@ impl IdentityHints {
             .match_indices('/')
             .nth(if is_shared_namespace { 2 } else { 1 })
             .map_or(dir.len(), |(end, _)| end);
+
         if let Some(count) = self.class_counts.get_mut(&dir[..end]) {
             *count += 1;
         } else if self.class_counts.len() < MAX_CLASS_DIRS {
@@ -162,6 +164,7 @@ impl IdentityHints {
             .match_indices('-')
             .find(precedes_digit)
             .map(|(index, _)| (&stem[..index], &stem[index + 1..]));
+
         // Lucene and Solr append the builder's name and the build time to the version.
         let version = |name: &str| self.attribute(name)?.split(' ').next();
         let version = name_and_version
@@ -169,6 +172,7 @@ impl IdentityHints {
             .or_else(|| version("Implementation-Version"))
             .or_else(|| version("Bundle-Version"))
             .map(normalize_version);
+
         let main_dir = self.class_counts.iter().max_by_key(|(_, count)| **count).map(|(dir, _)| dir.as_str());
         let product = GROUPS_BY_CLASS_DIR.iter().find(|(dir, ..)| Some(*dir) == main_dir);
         let artifact = self.guess_artifact(
@@ -185,15 +189,18 @@ impl IdentityHints {
         let known_group = group_by_name
             .or_else(|| spring_group(artifact))
             .or_else(|| product.map(|(_, group, _)| (*group).to_owned()));
+
         let vendor = self
             .single_word_attribute("Implementation-Vendor-Id")
             .filter(|vendor| !["org.apache", "com.sun"].contains(vendor));
+
         // Prefer the more specific group: `org.springframework.amqp` over `org.springframework`.
         let is_more_specific = |vendor: &&str| {
             known_group.as_ref().is_none_or(|group| {
                 vendor.starts_with("org.springframework.") || vendor.starts_with(&format!("{group}."))
             })
         };
+
         let pom_group =
             poms.iter().find(|(_, pom_artifact)| pom_artifact == artifact).map(|(group, _)| group.clone());
         let group = pom_group
@@ -202,6 +209,7 @@ impl IdentityHints {
             .or_else(|| known_group.clone())
             .or_else(|| self.manifest_group(artifact))
             .or_else(|| main_dir.and_then(group_from_class_dir));
+
         GuessedCoordinates {
             name: format!("{}:{artifact}", group.as_deref().unwrap_or(artifact)),
             version,
@@ -222,6 +230,7 @@ impl IdentityHints {
         if let Some((_, artifact)) = RENAMED_ARTIFACTS.iter().find(|(renamed, _)| *renamed == file_artifact) {
             return artifact;
         }
+
         // Whatever the file name, accept `sole_artifact` if a title in the manifest mentions it.
         let titles = ["Implementation-Title", "Bundle-Name", "Bundle-SymbolicName", "Specification-Title"];
         let mentions_artifact = |title: &&str| {
@@ -234,6 +243,7 @@ impl IdentityHints {
         {
             return sole_artifact;
         }
+
         let is_artifact = |title: &&str| {
             title.contains('-')
                 && title
@@ -275,6 +285,7 @@ fn normalize_version(version: &str) -> String {
     {
         return format!("{major}.{minor}.{}.{}", packed / 1_000_000, packed % 1_000_000);
     }
+
     version.to_owned()
 }
 

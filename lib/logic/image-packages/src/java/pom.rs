@@ -27,6 +27,7 @@ impl Pom {
         let artifact = child_text(project, "artifactId").unwrap_or(&self.artifact);
         let group = own_or_inherited("groupId").filter(|group| !group.contains("${")).unwrap_or(&self.group);
         let mut version = own_or_inherited("version")?.to_owned();
+
         // A property may refer to another property.
         for _ in 0..4 {
             let Some((before, name, after)) = split_placeholder(&version) else {
@@ -42,6 +43,7 @@ impl Pom {
             };
             version = format!("{before}{property_value}{after}");
         }
+
         None
     }
 }

@@ -24,6 +24,7 @@ fn jar(entries: &[(&str, &[u8])], compressed: bool) -> Vec<u8> {
         };
         entry.finish(descriptor).unwrap();
     }
+
     archive.finish().unwrap();
     jar_bytes
 }
@@ -79,6 +80,7 @@ fn lists_a_shaded_archive_and_its_bundled_artifacts() {
     let mut entries: Vec<_> =
         bundled_properties.iter().map(|(name, text)| (name.as_str(), text.as_slice())).collect();
     entries.push(("META-INF/MANIFEST.MF", manifest));
+
     let scan = scan_archive("lib/tool-1.2.jar", &jar(&entries, true));
     assert_eq!(
         summarize(&scan),
@@ -148,6 +150,7 @@ fn distinguishes_a_shaded_archive_from_a_renamed_one() {
     let shaded_jar = jar("Bundle-SymbolicName: graphql-java\nBundle-Version: 17.0.0\n");
     let scan = scan_archive("graphql-java-17.0.jar", &shaded_jar);
     assert_eq!(names(&scan), ["com.google.guava:guava", "com.graphql-java:graphql-java"]);
+
     // The library's own archive, renamed.
     for manifest in ["", "Implementation-Version: 30.0-jre\n"] {
         assert_eq!(names(&scan_archive("collections.jar", &jar(manifest))), ["com.google.guava:guava"]);
@@ -200,6 +203,7 @@ fn with_overlapping_entries(archive: &[u8]) -> Vec<u8> {
     for (first, copy) in (b'0'..).zip(copies.chunks_mut(end - directory_start)) {
         copy[46] = first;
     }
+
     let mut tail = archive[end..].to_vec();
     tail[8..12].copy_from_slice(&[60, 0, 60, 0]);
     tail[12..16].copy_from_slice(&u32::try_from(copies.len()).unwrap().to_le_bytes());
@@ -248,6 +252,7 @@ fn finds_jars_in_resource_adapters_features_and_plain_zips() {
             crate::scan_file(path, content).packages.into_iter().map(|package| package.purl).collect();
         assert_eq!(purls, ["pkg:maven/org.example/log@2.14.1"], "{path}");
     }
+
     assert_eq!(crate::scan_file("photos.rar", b"Rar!\x1a\x07\0"), FileScan::default());
     let damaged = crate::scan_file("data.zip", b"PK\x03\x04");
     assert_eq!((damaged.unread.len(), damaged.harmless.len()), (0, 1));

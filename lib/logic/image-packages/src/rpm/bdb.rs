@@ -42,6 +42,7 @@ pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Op
         order,
         page_bytes: usize_at(database, 20, order).filter(|&bytes| bytes >= 512)?,
     };
+
     let last_page = usize_at(database, 32, order)?;
     let mut blob = Vec::new();
     for number in 1..=last_page {
@@ -49,6 +50,7 @@ pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Op
         if !HASH_PAGE_TYPES.contains(&page[25]) {
             continue;
         }
+
         for pair in 0..u16_at(page, 20, order)? / 2 {
             let key = hash_database.entry(page, pair * 2)?;
             let value = hash_database.entry(page, pair * 2 + 1)?;
@@ -59,6 +61,7 @@ pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Op
             }
         }
     }
+
     Some(())
 }
 
@@ -85,11 +88,13 @@ impl<'a> HashDatabase<'a> {
             blob.extend_from_slice(&entry[1..]);
             return Some(());
         }
+
         let mut page_number = usize_at(entry, 4, self.order)?;
         let length = usize_at(entry, 8, self.order)?;
         if entry[0] != 3 || length > self.database.len() {
             return None;
         }
+
         while blob.len() < length {
             let page = self.page(page_number)?;
             let page_data = slice_at(page, PAGE_HEADER_BYTES, u16_at(page, 22, self.order)?)?;
@@ -99,6 +104,7 @@ impl<'a> HashDatabase<'a> {
             blob.extend_from_slice(page_data);
             page_number = usize_at(page, 16, self.order)?;
         }
+
         if blob.len() == length { Some(()) } else { None }
     }
 }

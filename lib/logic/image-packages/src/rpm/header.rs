@@ -57,6 +57,7 @@ impl<'a> Header<'a> {
         if !types.contains(&u32_at(entry, 4, ByteOrder::Big)?) {
             return None;
         }
+
         Some((
             self.data_store.get(usize_at(entry, 8, ByteOrder::Big)?..)?,
             usize_at(entry, 12, ByteOrder::Big)?,

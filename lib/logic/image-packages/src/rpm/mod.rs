@@ -32,6 +32,7 @@ pub(crate) fn parse_database(path: &str, database: &[u8], wal: &[u8], owners: &m
         }
         Some(())
     };
+
     let read_outcome = if ndb::has_magic(database) {
         ndb::for_each_blob(database, &mut visit)
     } else if bdb::has_magic(database) {
@@ -41,6 +42,7 @@ pub(crate) fn parse_database(path: &str, database: &[u8], wal: &[u8], owners: &m
     } else {
         return FileScan::unreadable(path, "not an rpm database: neither SQLite nor Berkeley DB nor ndb");
     };
+
     if read_outcome.is_none() {
         scan.unread
             .push(UnreadableFile { location: path.to_owned(), why: "a damaged rpm database".to_owned() });
@@ -65,6 +67,7 @@ pub(crate) fn parse_manifest(path: &str, text: &str) -> FileScan {
                 return Err(format!("not an rpm package: `{}`", line.chars().take(80).collect::<String>()));
             };
             let epoch = epoch.parse().ok();
+
             Ok(PackageFields {
                 name,
                 version_release: release,
@@ -118,11 +121,13 @@ impl PackageFields<'_> {
             Some((name.to_owned(), source[name.len() + 1..].to_owned()))
         });
         let (source, source_version) = source.unwrap_or_else(|| (self.name.to_owned(), version.clone()));
+
         let purl = Purl::new(PackageType::Rpm, self.name, self.version_release)
             .with_qualifier("arch", self.arch)
             .with_qualifier("epoch", &epoch.unwrap_or_default())
             .with_qualifier("rpmmod", self.module)
             .with_qualifier("upstream", self.source_rpm);
+
         let mut package = Package::new(PackageType::Rpm, self.name, &version, path);
         package.purl = purl.to_string();
         package.source_name = Some(source);

@@ -21,6 +21,7 @@ pub(super) fn has_magic(database: &[u8]) -> bool {
 pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Option<()>) -> Option<()> {
     let read_number = |bytes: &[u8], offset| usize_at(bytes, offset, ByteOrder::Little);
     let slot_page_count = read_number(database, 12)?;
+
     // The file header occupies the first two slots.
     let slots = slice_at(database, 0, slot_page_count.checked_mul(PAGE_BYTES)?)?
         .as_chunks::<SLOT_BYTES>()
@@ -41,5 +42,6 @@ pub(super) fn for_each_blob(database: &[u8], visit: &mut impl FnMut(&[u8]) -> Op
         }
         visit(slice_at(database, offset + 16, read_number(blob_header, 12)?)?)?;
     }
+
     Some(())
 }

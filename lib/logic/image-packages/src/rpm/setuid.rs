@@ -27,6 +27,7 @@ pub fn rpm_setuid_files(database: &[u8], wal: &[u8]) -> Option<Vec<(String, u32)
         }
         Some(())
     };
+
     if ndb::has_magic(database) {
         ndb::for_each_blob(database, &mut visit)?;
     } else if bdb::has_magic(database) {
@@ -37,5 +38,6 @@ pub fn rpm_setuid_files(database: &[u8], wal: &[u8]) -> Option<Vec<(String, u32)
         }
         sqlite::for_each_blob(database, wal, "Packages", &mut visit)?;
     }
+
     Some(files)
 }

@@ -25,6 +25,7 @@ pub(super) fn for_each_blob(
 ) -> Option<()> {
     let pages = Pages::new(database, wal)?;
     let mut root_page = None;
+
     // Page 1 is the schema table, with the columns type, name, tbl_name, rootpage, sql.
     pages.for_each_row(1, &mut |row| {
         let columns = split_columns(row)?;
@@ -73,6 +74,7 @@ impl<'a> Pages<'a> {
         let mut pending_pages = vec![root];
         // A B-tree has each page once, so visiting more pages than exist means a cycle.
         let mut page_budget = self.database.len() / self.page_bytes + self.wal_overrides.len();
+
         // Rows cannot overlap, so their total size is bounded too.
         let mut byte_budget = self.database.len() + self.wal_overrides.len() * self.page_bytes;
         let mut row = Vec::new();
@@ -86,6 +88,7 @@ impl<'a> Pages<'a> {
             if page_type == INTERIOR_PAGE {
                 pending_pages.push(usize_at(page, header_offset + 8, ByteOrder::Big)?);
             }
+
             // Push child pages in reverse, so that rows are visited in order.
             for cell in (0..cell_count)
                 .map(|cell| if page_type == INTERIOR_PAGE { cell_count - 1 - cell } else { cell })
@@ -102,6 +105,7 @@ impl<'a> Pages<'a> {
                 }
             }
         }
+
         Some(())
     }
 
@@ -112,6 +116,7 @@ impl<'a> Pages<'a> {
         if payload_len > self.database.len() + self.wal_overrides.len() * self.page_bytes {
             return None;
         }
+
         let max_local = self.usable_bytes - 35;
         let min_local = (self.usable_bytes - 12) * 32 / 255 - 23;
         let local_len = if payload_len <= max_local {
@@ -120,6 +125,7 @@ impl<'a> Pages<'a> {
             let candidate = min_local + (payload_len - min_local) % (self.usable_bytes - 4);
             if candidate <= max_local { candidate } else { min_local }
         };
+
         row.clear();
         row.extend_from_slice(cell.get(..local_len)?);
         let mut next_overflow_page =
@@ -130,6 +136,7 @@ impl<'a> Pages<'a> {
             row.extend_from_slice(slice_at(page, 4, chunk_len)?);
             next_overflow_page = usize_at(page, 0, ByteOrder::Big)?;
         }
+
         Some(())
     }
 }
@@ -147,6 +154,7 @@ fn read_varint(bytes: &[u8]) -> Option<(usize, &[u8])> {
             return Some((usize::try_from(varint).ok()?, &bytes[index + 1..]));
         }
     }
+
     None
 }
 
@@ -170,6 +178,7 @@ fn split_columns(row: &[u8]) -> Option<Vec<&[u8]>> {
         columns.push(value);
         column_data = rest;
     }
+
     Some(columns)
 }
 
@@ -202,6 +211,7 @@ fn committed_pages(wal: &[u8]) -> Option<HashMap<usize, &[u8]>> {
             committed_frames.extend(uncommitted_pages.drain());
         }
     }
+
     Some(committed_frames)
 }
 
@@ -227,6 +237,7 @@ mod tests {
             // Every cell points to offset 200, which holds a 100-byte payload with row ID 0.
             page[108 + 2 * cell + 1] = 200;
         }
+
         page[200] = 100;
         let mut rows = 0;
         let outcome = Pages::new(&page, &[]).unwrap().for_each_row(1, &mut |_| {

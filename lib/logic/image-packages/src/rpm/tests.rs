@@ -38,6 +38,7 @@ fn build_ndb(headers: &[Vec<u8>]) -> Vec<u8> {
         blob.resize(blocks * 16, 0);
         blobs.extend(blob);
     }
+
     while database.len() < 4096 {
         database.extend([b"Slot".as_slice(), &[0; 12]].concat());
     }

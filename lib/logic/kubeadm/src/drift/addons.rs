@@ -57,6 +57,7 @@ impl Addon {
                 .into_iter()
                 .collect();
         }
+
         let fields = |object| {
             let mut fields = object_fields(object, self.name());
             fields.entry(IMAGE.into()).and_modify(|image| *image = without_tag(image));
@@ -67,6 +68,7 @@ impl Addon {
             }
             fields
         };
+
         let current = fields(object);
         let rendered = rendered.map(fields);
         let is_workload = matches!(kind, "DaemonSet" | "Deployment");
@@ -78,6 +80,7 @@ impl Addon {
             rendered.is_none() && !image.contains('@') && image.starts_with(repository.unwrap_or_default())
         };
         stock.extend(current.get(IMAGE).filter(is_configured).map(|image| (IMAGE.into(), image.clone())));
+
         if self == Self::KubeProxy {
             for (name, value) in &rewrite.proxy_variables {
                 let digest = env_setting(&serde_json::json!({"value": value})).1;
@@ -85,6 +88,7 @@ impl Addon {
                 stock.insert(format!("container.env[{name}].value"), digest);
             }
         }
+
         let mut edits = edited_fields(&current, rendered.as_ref(), &stock, rewrite.is_same_version);
         let may_be_patched =
             rendered.is_none() && kind == "Deployment" && rewrite.has_patch("corednsdeployment");
@@ -107,6 +111,7 @@ fn corefile_edit(corefile: &str) -> Option<Edit> {
             _ => return None,
         }
     }
+
     upstream
         .filter(|server| *server != "/etc/resolv.conf")
         .map(|server| Edit::new("Corefile forward", Some(server)))

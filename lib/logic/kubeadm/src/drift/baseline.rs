@@ -111,6 +111,7 @@ impl DesiredSettings {
                 observed_settings: BTreeMap::new(),
             },
         };
+
         let observed_settings = self.read_node(checker, node)?.into_iter();
         baseline.observed_settings.extend(observed_settings.filter(|(source, _)| rewritten.contains(source)));
         for (source, section) in &self.sections {
@@ -123,6 +124,7 @@ impl DesiredSettings {
                 baseline.desired_settings.insert(*source, section.clone());
             }
         }
+
         Ok((BASELINE_PATH.to_owned(), crate::state::encode(&baseline)?))
     }
 

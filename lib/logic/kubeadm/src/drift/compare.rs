@@ -79,6 +79,7 @@ impl NodeChecker<'_> {
             let message = "the API server does not answer, so the cluster's own settings cannot be compared";
             self.add_finding("api", Status::Unknown, message).current(error);
         }
+
         for (&source, section) in &desired.sections {
             let differences = match (source, observed_settings.sections.get(&source)) {
                 (Source::Version, _) => {
@@ -109,6 +110,7 @@ impl NodeChecker<'_> {
                             .file = source.file();
                         continue;
                     }
+
                     let Some(differences) = changes_since_baseline(baseline, source, section, desired) else {
                         if !access.is_live()
                             && matches!(source, Source::KubeProxy | Source::ClusterConfig)
@@ -123,6 +125,7 @@ impl NodeChecker<'_> {
                     differences
                 }
             };
+
             if differences.is_empty()
                 && observed_settings.sections.contains_key(&source)
                 && source != Source::UploadedConfig
@@ -133,6 +136,7 @@ impl NodeChecker<'_> {
             if observed_settings.sections.contains_key(&source) {
                 differences_by_source.insert(source, differences.clone());
             }
+
             for difference in differences {
                 let cause = overriding_file(node, source, &difference.name)?;
                 self.report_difference(source, difference);
@@ -143,9 +147,11 @@ impl NodeChecker<'_> {
                 }
             }
         }
+
         if let Some(actual) = observed_settings.sections.get(&Source::Certificates) {
             self.compare_host_names(desired, actual);
         }
+
         self.compare_encryption(node)?;
         self.compare_kube_proxy(observed_settings.has_kube_proxy);
         Ok(differences_by_source)
@@ -186,6 +192,7 @@ impl NodeChecker<'_> {
             }
             Err(reason) => (Status::Fail, "the keys of Secrets cannot be read", reason),
         };
+
         let finding = self.add_finding("encryption", status, message);
         finding
             .file(active.path.as_deref().unwrap_or(ENCRYPTION_CONFIG))
@@ -208,6 +215,7 @@ impl NodeChecker<'_> {
         if mismatched_components.is_empty() && !running_components.is_empty() {
             self.add_finding(check, Status::Pass, "the node runs the platform's version").current(expected);
         }
+
         for installed in mismatched_components {
             let message =
                 format!("{} has another version, and the node is not upgraded here", installed.component);
@@ -228,6 +236,7 @@ impl NodeChecker<'_> {
         };
         let missing_names: Vec<_> =
             desired.certificate_names.iter().filter(is_missing).map(String::as_str).collect();
+
         if !missing_names.is_empty() {
             let message =
                 format!("{API_CERTIFICATE} lacks names of control planes: {}", missing_names.join(", "));
@@ -249,6 +258,7 @@ impl NodeChecker<'_> {
             (None, _) => format!("{name} is in the documents, but not in effect"),
             (_, None) => format!("{name} is in effect, but not in the documents"),
         };
+
         let finding = self.add_finding(
             source.check_name(),
             if is_certain { Status::Fail } else { Status::Warn },
@@ -257,6 +267,7 @@ impl NodeChecker<'_> {
         finding.file = source.file();
         finding.current = current_value;
         finding.want = expected_value;
+
         if is_identity && is_certain {
             finding.severity = Severity::Critical;
             finding.fix(fix_hint(Source::Membership));
@@ -279,15 +290,18 @@ fn membership_differences(
         let current_value = actual.get(name)?;
         let is_equal = current_value.split(',').any(|value| value.eq_ignore_ascii_case(expected))
             || (name == "endpoint" && desired.endpoint_aliases.contains(current_value));
+
         // The cluster may have been created with a DNS name that was not passed to this join.
         let may_be_alias = desired.operation == Operation::Join
             && name == "endpoint"
             && current_value.parse::<std::net::SocketAddr>().is_err()
             && expected.parse::<std::net::SocketAddr>().is_ok();
+
         // Under another name, the difference is not critical.
         let can_move = name == "endpoint" && desired.extra_endpoints.contains(current_value);
         let current_value = Some(current_value.clone());
         let expected_value = Some(expected.clone());
+
         if is_equal {
             None
         } else {
@@ -315,6 +329,7 @@ fn setting_differences(
         baseline.and_then(|baseline| baseline.desired_settings.get(&source)).unwrap_or(&no_settings);
     let written_at_setup = baseline.and_then(|baseline| baseline.observed_settings.get(&source));
     let is_init = baseline.is_some_and(|baseline| baseline.is_init);
+
     // kubeadm-join does not know the options that kubeadm-init was given.
     let knows_removals = desired.operation == Operation::Init || !is_init;
     let names: BTreeSet<_> =
@@ -325,6 +340,7 @@ fn setting_differences(
         let implied_value = section.implied.get(name);
         let expected_value = explicit_value.or(implied_value);
         let was_explicit = knows_removals && desired_at_setup.explicit.contains_key(name);
+
         // kubeadm itself wrote this value, and the documents have not changed since.
         let is_as_written = !was_explicit
             && desired_at_setup.implied.get(name) == implied_value
@@ -354,6 +370,7 @@ fn setting_differences(
                 is_left_over || are_all_inputs_known || (written_at_setup.is_some() && desired.is_complete)
             }
         };
+
         let known_values = [
             desired_at_setup.explicit.get(name),
             desired_at_setup.implied.get(name),
@@ -361,6 +378,7 @@ fn setting_differences(
         ];
         let is_known =
             |current: &String| known_values.iter().flatten().any(|known| is_equivalent(known, current));
+
         Some(Difference {
             name: name.clone(),
             current_value: current_value.cloned(),
@@ -384,6 +402,7 @@ fn changes_since_baseline(
     if source == Source::UploadedConfig {
         return None;
     }
+
     let desired_at_setup = &baseline.desired_settings.get(&source)?.explicit;
     let names: BTreeSet<_> = desired_at_setup.keys().chain(section.explicit.keys()).collect();
     let differences = names.into_iter().filter_map(|name| {
@@ -391,6 +410,7 @@ fn changes_since_baseline(
         let expected_value = section.explicit.get(name).cloned();
         let is_equal =
             current_value.as_ref().zip(expected_value.as_ref()).is_some_and(|(a, b)| is_equivalent(a, b));
+
         if is_equal {
             None
         } else {

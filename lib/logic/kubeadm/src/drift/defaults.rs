@@ -97,6 +97,7 @@ pub(super) fn implied_settings(source: Source, cluster: &Value, address: IpAddr)
         Source::ClusterConfig => CLUSTER_DEFAULTS,
         _ => &[],
     };
+
     let pki = cluster["certificatesDir"].as_str().unwrap_or(DEFAULT_PKI_DIR);
     let mut settings: Settings =
         default_table.iter().map(|(name, value)| ((*name).to_owned(), value.replace("{pki}", pki))).collect();
@@ -114,6 +115,7 @@ fn derived_settings(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'
     let url = |address: IpAddr, port: u16| format!("https://{}", SocketAddr::new(address, port));
     let networking = &cluster["networking"];
     let etcd = &cluster["etcd"];
+
     match source {
         Source::ApiServer => {
             let issuer = format!("https://kubernetes.default.svc.{}", value_text(&networking["dnsDomain"]));
@@ -131,6 +133,7 @@ fn derived_settings(source: Source, cluster: &Value, address: IpAddr) -> Vec<(&'
                     parse_extra_args(&etcd["local"]["extraArgs"]).remove("--advertise-client-urls");
                 flags.push(("--etcd-servers", advertised_urls.unwrap_or_else(|| url(loopback, 2379))));
             }
+
             flags
         }
         Source::ControllerManager => {
@@ -171,10 +174,12 @@ pub(super) fn is_incidental(source: Source, name: &str, value: &str) -> bool {
     if let Some(variable) = name.strip_prefix("env ") {
         return variable.to_lowercase().ends_with("_proxy");
     }
+
     // A file that the documents do not specify is the user's, whose flag is compared.
     if name.starts_with("file ") {
         return true;
     }
+
     match source {
         Source::ApiServer | Source::Scheduler => name.starts_with("image"),
         // Both flags are empty if the CA's key is stored elsewhere.
@@ -249,9 +254,11 @@ pub(super) fn is_default(source: Source, name: &str, value: &str) -> bool {
         "runOnce",
         "serverTLSBootstrap",
     ];
+
     if let Some(field) = name.strip_prefix(UPLOADED_KUBELET_PREFIX) {
         return is_default(Source::KubeletConfig, field, value);
     }
+
     let is_unset = is_zero(value) || value == "false";
     match (source, name.rsplit(' ').next().unwrap_or(name), value) {
         (_, "--node-cidr-mask-size" | "--node-cidr-mask-size-ipv4", "24")

@@ -69,17 +69,21 @@ impl DesiredSettings {
         if !is_endpoint_known {
             options.endpoint = Some(host.name.clone());
         }
+
         let mut desired_settings = Self::new(Operation::Join, platform, host, &options, node)?;
         desired_settings.is_complete = !options.extra_configs.is_empty();
+
         // The names in the certificate and the API's objects come from the cluster; kubeadm-init compares them.
         (desired_settings.recorded_sections, desired_settings.sections) =
             std::mem::take(&mut desired_settings.sections)
                 .into_iter()
                 .partition(|(source, _)| source.is_in_api() || *source == Source::Certificates);
+
         let membership = &mut desired_settings.sections.entry(Source::Membership).or_default().explicit;
         if !is_endpoint_known {
             membership.remove("endpoint");
         }
+
         if let Some(credentials) = credentials {
             membership.insert("CA".into(), credentials.ca_cert_hash.clone());
             if platform.network.vips.is_empty()
@@ -125,6 +129,7 @@ impl DesiredSettings {
         let mut kubelet_flags = settings::parse_extra_args(&registration["kubeletExtraArgs"]);
         kubelet_flags
             .insert("--container-runtime-endpoint".into(), normalize_socket_url(&options.cri_socket));
+
         let membership =
             [("endpoint", &cluster["controlPlaneEndpoint"]), ("node name", &registration["name"])];
         let mut explicit_by_source = BTreeMap::from([
@@ -134,22 +139,27 @@ impl DesiredSettings {
             (Source::KubeletConfig, flatten(find_kind("KubeletConfiguration"))),
             (Source::Options, unobservable_settings(init_config, node)?),
         ]);
+
         if host.has_role(Role::ControlPlane) {
             let (mut uploaded_settings, api_only_settings) = settings::split_cluster_configuration(cluster);
             uploaded_settings
                 .extend(settings::uploaded_kubelet_settings(&explicit_by_source[&Source::KubeletConfig]));
+
             let shared_names = shared_certificate_names(platform, cluster).into_iter();
             uploaded_settings.extend(shared_names.map(|name| san_setting(settings::UPLOADED_NAMES, &name)));
             uploaded_settings.extend(addon_settings(cluster));
             explicit_by_source.extend(static_pod_settings(init_config, cluster));
+
             let proxy_config = if platform.cluster.kube_proxy {
                 Some(flatten(find_kind("KubeProxyConfiguration")))
             } else {
                 None
             };
+
             let files = crate::api_server_files(&platform.cluster)?;
             let file_settings = files.iter().map(|(path, content)| settings::file_setting(path, content));
             explicit_by_source.entry(Source::ApiServer).or_default().extend(file_settings);
+
             explicit_by_source.extend([
                 (Source::Certificates, certificate_settings(platform, cluster, address)),
                 (Source::KubeProxy, proxy_config.unwrap_or_default()),
@@ -158,6 +168,7 @@ impl DesiredSettings {
                 (Source::Node, node_object_settings(registration)),
             ]);
         }
+
         let section = |(source, explicit_by_source)| {
             (
                 source,
@@ -167,6 +178,7 @@ impl DesiredSettings {
                 },
             )
         };
+
         let mut sections: BTreeMap<_, _> = explicit_by_source.into_iter().map(section).collect();
         if let Some(certificates) = sections.get_mut(&Source::Certificates) {
             let own_names = platform.hosts_lines(host).flat_map(|line| line.names);
@@ -178,10 +190,12 @@ impl DesiredSettings {
                 .implied
                 .extend(names.map(|name| san_setting(settings::UPLOADED_NAMES, &value_text(name))));
         }
+
         let api_names =
             platform.api_hosts_lines().flat_map(|line| line.names).filter(|_| options.endpoint.is_none());
         let extra_vips =
             platform.network.extra_vips.iter().filter(|_| platform.network.api_endpoint.is_none());
+
         Ok(Self {
             operation,
             sections,
@@ -240,6 +254,7 @@ pub(super) fn static_pod_settings(init_config: &Value, cluster: &Value) -> Vec<(
         ("--secure-port", &endpoint["bindPort"]),
         ("--service-cluster-ip-range", &networking["serviceSubnet"]),
     ]);
+
     let controller_manager = non_null_settings([
         ("image repository", repository),
         ("--cluster-cidr", &networking["podSubnet"]),
@@ -250,6 +265,7 @@ pub(super) fn static_pod_settings(init_config: &Value, cluster: &Value) -> Vec<(
         (Source::ControllerManager, controller_manager, &cluster["controllerManager"]),
         (Source::Scheduler, non_null_settings([("image repository", repository)]), &cluster["scheduler"]),
     ];
+
     if cluster["etcd"]["external"].is_null() {
         let settings = non_null_settings([
             ("image repository", etcd.get("imageRepository").unwrap_or(repository)),
@@ -258,6 +274,7 @@ pub(super) fn static_pod_settings(init_config: &Value, cluster: &Value) -> Vec<(
         ]);
         pods.push((Source::Etcd, settings, etcd));
     }
+
     let with_extras = |(source, mut settings, component): (Source, Settings, &Value)| {
         settings.extend(settings::component_settings(component));
         (source, settings)
@@ -269,6 +286,7 @@ pub(super) fn static_pod_settings(init_config: &Value, cluster: &Value) -> Vec<(
 fn addon_settings(cluster: &Value) -> Settings {
     let repository = &cluster["imageRepository"];
     let dns = &cluster["dns"];
+
     // Only in the default registry does kubeadm expect CoreDNS in a directory of its own.
     let dns_repository = match dns.get("imageRepository").unwrap_or(repository) {
         repository if repository == "registry.k8s.io" => &Value::from("registry.k8s.io/coredns"),
@@ -335,5 +353,6 @@ fn unobservable_settings(init_config: &Value, node: &NodeRoot) -> Result<Setting
             }
         }
     }
+
     Ok(settings)
 }

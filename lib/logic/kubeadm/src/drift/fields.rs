@@ -53,6 +53,7 @@ pub(super) fn object_fields(object: &Value, main: &str) -> Settings {
     });
     let mut fields = Settings::new();
     collect(&container.unwrap_or_default(), "container", &mut fields);
+
     for (name, value) in object.as_object().into_iter().flatten() {
         match name.as_str() {
             "apiVersion" | "kind" | "status" => {}
@@ -62,6 +63,7 @@ pub(super) fn object_fields(object: &Value, main: &str) -> Settings {
             _ => collect(value, name, &mut fields),
         }
     }
+
     fields.retain(|name, value| {
         let is_unset = value.is_empty() || (name.ends_with(".readOnly") && value == "false");
         !is_unset && name != "container.name" && !IGNORED_FIELDS.iter().any(|part| name.contains(part))
@@ -120,6 +122,7 @@ pub(super) fn edited_fields(
         !rendered_value.is_some_and(|rendered| is_equivalent(rendered, value))
             && !stock.get(*name).is_some_and(|values| values.split('|').any(is_stock))
     };
+
     // Fields that only `rendered` has may come from a new patch, or from a later version.
     let is_removed = |name: &&String| {
         let is_recent = name.contains(".ports[") || (name.contains("readinessProbe") && !is_same_version);
@@ -128,6 +131,7 @@ pub(super) fn edited_fields(
     let edited = current.iter().filter(is_edited).map(|(name, value)| Edit::new(name, Some(value)));
     let removed = rendered.into_iter().flat_map(Settings::keys).filter(is_removed);
     let mut edits: Vec<_> = edited.chain(removed.map(|name| Edit::new(name, None))).collect();
+
     // An item that was added or removed whole, such as a container, is named once.
     let items: Vec<_> =
         edits.iter().filter_map(|edit| edit.name.strip_suffix("].name")).map(str::to_owned).collect();

@@ -46,17 +46,20 @@ impl DesiredSettings {
             }
             _ => return None,
         };
+
         // A plan writes nothing outside /run/bareplane.
         let scratch = format!("/run/bareplane/kubeadm-{}-defaults", std::process::id());
         fs::create_dir_all(&scratch).ok()?;
         let mut command = Command::new("kubeadm");
         command.args(["init", "phase"]).args(phase).args(["--dry-run", "--config=/dev/stdin"]);
+
         let manifest =
             run(command.env("KUBEADM_INIT_DRYRUN_DIR", &scratch), &to_yaml_documents(self.documents()))
                 .and_then(|_| fs::read_to_string(format!("{scratch}/{}.yaml", source.check_name())).ok());
         let _ = fs::remove_dir_all(scratch);
         let mut settings =
             read_static_pod(&node.with_files([(source.file()?, Some(manifest?))]), source).ok()??;
+
         // The other settings describe further files of the node.
         settings.retain(|name, _| name.starts_with("--") || name.starts_with("volume "));
         Some(settings)

@@ -72,15 +72,18 @@ impl ObservedSettings {
             let is_host = checker.platform.matches_node_name(checker.host, name);
             membership.insert("node name".into(), if is_host { &checker.host.name } else { name }.clone());
         }
+
         let mut sections = BTreeMap::from([(Source::Membership, membership)]);
         for source in Source::STATIC_PODS {
             sections.extend(read_static_pod(node, source)?.map(|settings| (source, settings)));
         }
+
         sections.extend(
             read_certificates(node, &desired.certificates_dir)?
                 .map(|settings| (Source::Certificates, settings)),
         );
         sections.extend(read_kubelet(node, desired)?);
+
         let mut observed_settings = Self { sections, ..Self::default() };
         if let InspectionScope::Cluster(connect) = scope
             && desired.sections.keys().any(|source| source.is_in_api())
@@ -90,6 +93,7 @@ impl ObservedSettings {
                 checker.platform.network.api_port,
             );
             let node_name = node_name.as_deref().unwrap_or(&checker.host.name);
+
             // The node's own API server is reachable without the balancers.
             let result = connect(&node.path(ADMIN_CONF), server).and_then(|get_object| {
                 observed_settings.read_api_objects(
@@ -101,6 +105,7 @@ impl ObservedSettings {
             });
             observed_settings.api_error = result.err().map(|error| format!("{server}: {error}"));
         }
+
         Ok(observed_settings)
     }
 }
@@ -137,12 +142,14 @@ pub(super) fn read_static_pod(node: &NodeRoot, source: Source) -> Result<Option<
     if let Some((repository, tag)) = container["image"].as_str().and_then(image_repository_and_tag) {
         settings.extend([("image repository".into(), repository.into()), ("image tag".into(), tag.into())]);
     }
+
     for mount in array_items(&container["volumeMounts"]) {
         let volume =
             array_items(&pod["spec"]["volumes"]).iter().find(|volume| volume["name"] == mount["name"]);
         let host_path = volume.map_or(&Value::Null, |volume| &volume["hostPath"]);
         settings.extend([settings::volume_setting(mount, &host_path["path"], &host_path["type"])]);
     }
+
     settings.extend(array_items(&container["env"]).iter().map(settings::env_setting));
     for (flag, path) in crate::api_server::FILE_FLAGS {
         if settings.get(flag).is_some_and(|value| value == path) {
@@ -155,6 +162,7 @@ pub(super) fn read_static_pod(node: &NodeRoot, source: Source) -> Result<Option<
             settings.extend(node.read_text(&path)?.map(|content| settings::file_setting(&path, &content)));
         }
     }
+
     // The kubelet reads every file that is not hidden, so a backup copy may run instead.
     let manifest_name = format!("{}.yaml", source.check_name());
     for name in node
@@ -167,6 +175,7 @@ pub(super) fn read_static_pod(node: &NodeRoot, source: Source) -> Result<Option<
             settings.insert(format!("second manifest {name}"), PRESENT.into());
         }
     }
+
     Ok(Some(settings))
 }
 
@@ -183,6 +192,7 @@ fn read_certificates(node: &NodeRoot, directory: &str) -> Result<Option<Settings
             settings.insert(format!("{file} key"), certificate.key_type);
         }
     }
+
     Ok(Some(settings).filter(|settings| !settings.is_empty()))
 }
 
@@ -222,11 +232,13 @@ fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Sourc
             "KUBELET_EXTRA_ARGS",
         ));
     }
+
     let is_desired = |source: Source, name: &str| {
         let section = desired.sections.get(&source);
         section
             .is_some_and(|section| section.explicit.contains_key(name) || section.implied.contains_key(name))
     };
+
     let mut config = node.read_yaml(&Source::KubeletConfig.file().unwrap_or_default())?.as_ref().map(flatten);
     // The runtime endpoint is a flag until Kubernetes 1.33, and a configuration field after that.
     let socket = config.as_mut().and_then(|config| config.remove("containerRuntimeEndpoint"));
@@ -242,6 +254,7 @@ fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Sourc
         }
         sections.push((Source::KubeletConfig, config));
     }
+
     if let Some(file) = node.read_text(&Source::KubeletFlags.file().unwrap_or_default())? {
         let mut flags: Settings =
             socket.map(|url| ("--container-runtime-endpoint".into(), url)).into_iter().collect();
@@ -252,6 +265,7 @@ fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Sourc
         }
         sections.push((Source::KubeletFlags, flags));
     }
+
     Ok(sections)
 }
 
@@ -333,10 +347,12 @@ impl ObservedSettings {
             })?;
             Ok(document.value.to_json())
         };
+
         let cluster = config_map("kubeadm-config", "ClusterConfiguration")?;
         let (mut uploaded_settings, api_only_settings) = settings::split_cluster_configuration(&cluster);
         uploaded_settings
             .extend(settings::uploaded_kubelet_settings(&flatten(&config_map("kubelet-config", "kubelet")?)));
+
         let names = array_items(&cluster["apiServer"]["certSANs"]).iter();
         uploaded_settings.extend(names.map(|name| san_setting(settings::UPLOADED_NAMES, &value_text(name))));
         uploaded_settings.extend(super::upload::etcd_names(&cluster));
@@ -345,9 +361,11 @@ impl ObservedSettings {
             if addon == Addon::KubeProxy && (workload.is_some() || cluster["proxy"]["disabled"] != true) {
                 self.has_kube_proxy = Some(workload.is_some());
             }
+
             let mut containers = workload.iter().flat_map(|workload| &workload.spec.template.spec.containers);
             let container = containers.find(|container| container.name == addon.name());
             let image = container.and_then(|container| image_repository_and_tag(&container.image));
+
             for (part, value) in
                 [("repository", image.map(|image| image.0)), ("tag", image.map(|image| image.1))]
             {
@@ -358,10 +376,12 @@ impl ObservedSettings {
                 }
             }
         }
+
         let node = decode::<NodeObject>(get_object, &format!("/api/v1/nodes/{node}"))?.unwrap_or_default();
         let mut node_settings: Settings = node.spec.taints.iter().map(settings::taint_setting).collect();
         node_settings
             .extend(node.metadata.labels.into_iter().map(|(key, value)| (format!("label {key}"), value)));
+
         let proxy_config =
             if wants_kube_proxy { Some(config_map("kube-proxy", "config.conf")?) } else { None };
         self.sections.extend([

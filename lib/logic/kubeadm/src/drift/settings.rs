@@ -80,6 +80,7 @@ pub(super) fn parse_flags<'a>(args: impl IntoIterator<Item = &'a str>) -> Settin
             .unwrap_or_else(|| (flag, args.next_if(|next| !next.starts_with('-')).unwrap_or("true")));
         flags.push((name.to_owned(), value.to_owned()));
     }
+
     collect_flags(flags)
 }
 
@@ -135,7 +136,9 @@ pub(super) fn split_cluster_configuration(cluster: &Value) -> (Settings, Setting
         "networking",
         "scheduler",
     ];
+
     const IGNORED_PATHS: [&str; 4] = ["kubernetesVersion", "SANs", ".extra", "timeoutForControlPlane"];
+
     let (mut node_settings, api_only_settings): (Settings, Settings) = flatten(cluster)
         .into_iter()
         .filter(|(path, _)| !IGNORED_PATHS.iter().any(|part| path.contains(part)))

@@ -144,6 +144,7 @@ fn a_joined_node_takes_the_patches_of_a_join_configuration_if_it_has_them() {
     let extra =
         "{apiVersion: kubeadm.k8s.io/v1beta4, kind: JoinConfiguration, patches: {directory: /patches}}";
     node.options.extra_configs.push(ExtraConfig::parse(extra).unwrap());
+
     let has_patches = || {
         let host = node.platform.host("w1").unwrap();
         DesiredSettings::for_join(&node.platform, host, &node.options, None, &node.root).unwrap().has_patches
@@ -172,6 +173,7 @@ fn certificate_needs_the_vip_but_not_the_names_of_new_control_planes() {
             &rcgen::generate_simple_self_signed(names).unwrap().cert.pem(),
         );
     };
+
     issue_certificate(&["10.77.0.100", "cp1", "10.77.0.21", "cp2", "10.77.0.22"]);
     assert!(node.failures().is_empty());
     assert_eq!(node.messages(Status::Warn), ["apiserver.crt lacks names of control planes: cp3, 10.77.0.23"]);
@@ -199,6 +201,7 @@ fn tells_a_flag_of_earlier_documents_from_one_added_by_hand() {
     node.store_baseline();
     node.platform.cluster.scheduler.flags.clear();
     node.write(SCHEDULER_MANIFEST, &scheduler_manifest("--leader-elect=true, --profiling=false, --v=4"));
+
     let (mut checker, desired) = node.checker_and_desired();
     let differences = checker.compare_settings(&node.root, &desired, InspectionScope::Tree).unwrap();
     let origins: Vec<_> =
@@ -215,6 +218,7 @@ fn joined_control_plane_notices_a_removed_certificate_name() {
         "/etc/kubernetes/pki/apiserver.crt",
         &rcgen::generate_simple_self_signed(names).unwrap().cert.pem(),
     );
+
     let host = node.platform.host("cp1").unwrap();
     let joined = DesiredSettings::for_join(&node.platform, host, &node.options, None, &node.root).unwrap();
     joined.store_baseline(&node.checker_and_desired().0, &node.root).unwrap();

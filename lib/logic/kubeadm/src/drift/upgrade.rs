@@ -86,6 +86,7 @@ impl NodeRoot {
         let instance = self.read_yaml(KUBELET_INSTANCE_CONFIG)?;
         kubelet.extend(instance.iter().flat_map(flatten).filter(|(_, value)| !is_zero(value)));
         configured.push((Source::KubeletConfig, kubelet));
+
         let mut lost = Vec::new();
         for (source, explicit) in configured {
             let Some(current) = self.read_rewritten(source)? else { continue };
@@ -102,11 +103,13 @@ impl NodeRoot {
                 rendered: rendered.as_ref(),
                 written,
             };
+
             let target =
                 if source == Source::KubeletConfig { "kubeletconfiguration" } else { source.check_name() };
             let may_be_patched = staged.is_none() && rewrite.has_patch(target);
             let mut edits = comparison.edits(&current);
             let mut fields = self.edited_pod_fields(source, staged.as_ref(), rewrite.is_same_version)?;
+
             // The baseline has the flags, volumes and variables of patches, but not their other fields.
             let uncertain = edits.iter_mut().filter(|_| written.is_none()).chain(&mut fields);
             for edit in uncertain {
@@ -114,6 +117,7 @@ impl NodeRoot {
             }
             lost.extend(edits.into_iter().chain(fields).map(|edit| (source, edit)));
         }
+
         Ok(lost)
     }
 
@@ -136,6 +140,7 @@ impl NodeRoot {
                 }
             }
         }
+
         Ok(edits)
     }
 
@@ -167,6 +172,7 @@ impl NodeRoot {
                 fields.remove(&format!("spec.volumes[{name}].{field}"));
             }
         }
+
         fields.retain(|name, value| {
             match name.as_str() {
                 "container.command" => value.truncate(value.find(" -").unwrap_or(value.len())),
@@ -207,11 +213,13 @@ impl NodeRoot {
                 .observed_settings
                 .extend(self.read_rewritten(source)?.map(|settings| (source, settings)));
         }
+
         // The recorded values stay: they include the flags that override the file.
         let recorded = baseline.observed_settings.entry(Source::KubeletConfig).or_default();
         for (name, value) in self.read_rewritten(Source::KubeletConfig)?.unwrap_or_default() {
             recorded.entry(name).or_insert(value);
         }
+
         baseline
             .desired_settings
             .entry(Source::Version)
@@ -247,6 +255,7 @@ impl Comparison<'_> {
         let mut edits: Vec<_> = changed.map(|(name, value)| Edit::new(name, Some(value))).collect();
         let mut expected = self.implied.clone();
         expected.extend(self.explicit.clone());
+
         for (name, value) in expected.iter().filter(|(name, _)| !current.contains_key(*name)) {
             let has = |settings: Option<&Settings>| settings.map(|settings| settings.contains_key(name));
             if has(self.rendered) == Some(false) || is_written_unasked(self.source, name, value) {
@@ -261,6 +270,7 @@ impl Comparison<'_> {
                 edits.push(Edit { is_certain, ..Edit::new(name, None) });
             }
         }
+
         edits
     }
 
@@ -268,11 +278,13 @@ impl Comparison<'_> {
         if name.starts_with(SECOND_MANIFEST) {
             return false;
         }
+
         let configured = self.explicit.get(name).or(self.implied.get(name));
         let [rendered, written] = [self.rendered, self.written].map(|settings| settings?.get(name));
         let is_default = configured.is_none()
             && rendered.is_none()
             && self.rewrite.is_unconfigured_default(self.source, name, value);
+
         // Until 1.33 the kubelet gets the runtime's socket as a flag, which overrides the field.
         let is_overridden = name == "containerRuntimeEndpoint" && configured.is_none_or(String::is_empty);
         is_default

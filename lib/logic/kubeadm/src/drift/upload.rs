@@ -41,10 +41,12 @@ impl DesiredSettings {
         let mut kept: Settings = UPLOADED_DEFAULTS.map(|(name, value)| (name.into(), value.into())).into();
         kept.extend(uploaded_kubelet_settings(&self.sections[&Source::KubeletConfig].implied));
         kept.extend(self.documents().iter().flat_map(etcd_names));
+
         let Some(uploaded) = self.sections.get(&Source::UploadedConfig) else { return Ok(Vec::new()) };
         kept.extend(uploaded.implied.clone());
         let mut current = observed.sections.remove(&Source::UploadedConfig).unwrap_or_default();
         current.retain(|name, _| !uploaded.explicit.contains_key(name));
+
         let mut lost = lost_settings(current, &kept);
         if scope.is_live() {
             self.drop_kubeadm_defaults(node, Source::UploadedConfig, &mut lost);
@@ -61,6 +63,7 @@ fn lost_settings(current: Settings, kept: &Settings) -> Vec<Difference> {
         }
         None => !name.starts_with(ADDON_PREFIX) && is_incidental(Source::UploadedConfig, name, value),
     };
+
     let difference = |(name, value): (String, String)| Difference {
         expected_value: kept.get(&name).cloned(),
         name,
@@ -89,6 +92,7 @@ mod tests {
              kubelet-config clusterDNS=10.0.0.2, kubelet-config syncFrequency=0s, kubelet-config serializeImagePulls=false",
         );
         let names: Vec<_> = lost_settings(current, &kept).into_iter().map(|lost| lost.name).collect();
+
         assert_eq!(
             names,
             [

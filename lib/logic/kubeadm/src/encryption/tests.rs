@@ -51,6 +51,7 @@ fn reads_a_file_with_several_keys_per_provider_and_never_shows_them() {
     let keyring = Keyring::parse(text).unwrap();
     assert_eq!(format!("{keyring:?}"), "Keyring(aescbc:b, aescbc:a, identity)");
     assert_eq!(Keyring::parse(&keyring.to_yaml()).unwrap(), keyring);
+
     for (from, to) in
         [("[secrets]", "[secrets, configmaps]"), ("aescbc", "kms"), ("name: b, ", ""), ("}]}", "")]
     {

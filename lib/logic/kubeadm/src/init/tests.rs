@@ -34,6 +34,7 @@ fn certificate_covers_every_name_and_address_of_the_api() {
         extra_sans: vec!["10.0.0.9".into()],
         ..InitOptions::default()
     };
+
     let changes = [("  vips:", "  api_name: k8s.lab\n  vips:")];
     let config_yaml = render(&changes, &options).unwrap();
     for name in ["\"10.77.0.100\"", "k8s.lab", "cp1", "\"10.77.0.22\"", "cp3", "api.lab", "\"10.0.0.9\""] {
@@ -49,6 +50,7 @@ fn rejects_an_endpoint_with_a_port_or_scheme() {
     assert!(
         render_with_endpoint("fd77::100").unwrap().contains("controlPlaneEndpoint: \"[fd77::100]:6443\"\n")
     );
+
     for endpoint in ["api.lab:6443", "[fd77::100]:6443", "https://api.lab"] {
         let message = render_with_endpoint(endpoint).unwrap_err().to_string();
         assert!(
@@ -81,6 +83,7 @@ fn redacts_secrets_unless_redaction_is_off() {
         redacted_config.contains("abcdef.****************") && !redacted_config.contains("0123456789abcdef"),
         "{redacted_config}"
     );
+
     assert!(!redacted_config.contains(certificate_key.reveal()));
     let unredacted_config = render(&[], &InitOptions { redact_secrets: false, ..options }).unwrap();
     assert!(

@@ -46,6 +46,7 @@ fn finds_the_static_pod_but_no_workload_or_service_of_the_same_name() {
     add_process(&node, 5, &["etcd"], workload);
     add_process(&node, 6, &["/usr/bin/etcd"], "/system.slice/etcd.service");
     assert_eq!(StaticPods::new(&node).process(StaticPod::Etcd), None);
+
     for cgroup in [format!("/kubepods/burstable/pod{UID}/1f"), format!("/kubepods-pod{UID}.slice/cri.scope")]
     {
         add_process(&node, 7, &["/usr/local/bin/etcd", "--name", "cp1"], &cgroup);
@@ -66,6 +67,7 @@ fn stop_and_start_finish_when_repeated_and_keep_the_manifest() {
         assert_eq!(pods.stopped().unwrap(), [StaticPod::Etcd]);
         assert_eq!(pods.installed().unwrap(), [StaticPod::Etcd]);
     }
+
     for _ in 0..2 {
         pods.request_start(StaticPod::Etcd).unwrap();
         assert_eq!(fs::read_to_string(node.path(&path)).unwrap(), ETCD_MANIFEST);

@@ -235,6 +235,7 @@ impl Part {
                 out.push(if key.is_some() { b'}' } else { b']' });
             }
         }
+
         Some(())
     }
 

@@ -183,6 +183,7 @@ impl Catalog {
         let mut metadata = TableMetadata::new(uuid, location, schema, spec, now_ms());
         metadata.properties.insert(super::table::TOPIC_PROPERTY.to_owned(), topic.to_owned());
         metadata.properties.extend(super::history::initial_properties());
+
         metadata.properties.extend(properties);
         self.backend.create(&name, &metadata)?;
         self.topic_table(topic)?
@@ -211,6 +212,7 @@ fn absolute_uri(url: &str) -> Result<String> {
         }
         return normalize(url.trim_end_matches('/'));
     };
+
     let path = std::path::Path::new(path.trim_prefix("//"));
     let mut absolute = std::path::PathBuf::new();
     for component in std::path::absolute(path).map_err(io_error(path))?.components() {

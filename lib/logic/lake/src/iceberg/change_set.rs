@@ -25,6 +25,7 @@ impl Key {
                 Literal::Bytes(bytes) => write!(text, "{id}={};", serde_json::Value::from(&bytes[..])),
             };
         }
+
         text
     }
 }
@@ -93,6 +94,7 @@ impl ChangeSet {
         for index in &omitted {
             cells[*index] = base.cells.get(*index).cloned().unwrap_or(Cell::Null);
         }
+
         let inherited = base.inherited.clone().and_then(|(mut indices, stored_key)| {
             indices.retain(|index| omitted.contains(index));
             if indices.is_empty() { None } else { Some((indices, stored_key)) }

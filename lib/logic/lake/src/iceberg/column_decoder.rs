@@ -74,6 +74,7 @@ impl ColumnDecoder {
         let rows = usize::try_from(rows).unwrap_or(usize::MAX);
         let pages = SerializedPageReader::new(Arc::new(bytes), chunk, rows, None)
             .map_err(|error| corrupt(uri, error))?;
+
         let column = chunk.column_descr_ptr();
         let unit = match (column.logical_type_ref(), column.converted_type()) {
             (Some(LogicalType::Timestamp(timestamp)), _) => &timestamp.unit,
@@ -88,6 +89,7 @@ impl ColumnDecoder {
                 return Err(unsupported(format!("{uri}: {} has nanoseconds", column.name())).into());
             }
         };
+
         Ok(Self {
             is_decimal: column.converted_type() == ConvertedType::DECIMAL,
             max_definition: column.max_def_level(),
@@ -104,6 +106,7 @@ impl ColumnDecoder {
             Some(text_type) => to_cell(Literal::Long(value.checked_mul(scale_to_micros)?), text_type),
             None => value.checked_mul(scale_to_micros).map(Cell::Int),
         };
+
         let binary = |bytes: &[u8]| match &self.text_type {
             _ if is_decimal => Literal::unscaled(bytes).map(Cell::Decimal),
             Some(text_type) => to_cell(Literal::Bytes(bytes.to_vec()), text_type),
@@ -148,6 +151,7 @@ fn read_batch<T: DataType>(
     let (read_rows, _, entries) =
         reader.read_records(rows, Some(&mut definitions), Some(&mut repetitions), &mut values)?;
     definitions.resize(entries, 0);
+
     let mut values = values.into_iter();
     let cell = |level: &i16| if *level < max_definition { Some(Cell::Null) } else { to_cell(values.next()?) };
     let cells =

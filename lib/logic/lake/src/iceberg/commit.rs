@@ -70,6 +70,7 @@ impl Table {
         let mut retry =
             Retry::new(Duration::from_millis(20), Duration::from_secs(2)).max_attempts(MAX_COMMIT_ATTEMPTS);
         let mut failures = 0;
+
         loop {
             self.refresh()?;
             self.check_writable()?;
@@ -77,6 +78,7 @@ impl Table {
             if updates.is_empty() {
                 return self.catalog.backend.repair(&self.version);
             }
+
             let error = match self.catalog.backend.commit(self.name(), &self.version, &updates) {
                 Ok(Some(version)) => {
                     let previous = std::mem::replace(&mut self.version, version.into());
@@ -115,6 +117,7 @@ impl Table {
             schema_id: Some(metadata.schema().schema_id),
             ..Snapshot::default()
         };
+
         let sequence_number = snapshot.sequence_number;
         let new_entry = |file: &DataFile| ManifestEntry {
             status: Status::Added,
@@ -123,6 +126,7 @@ impl Table {
             file_sequence_number: sequence_number,
             file: without_version_metrics(file.clone()),
         };
+
         let mut entries: Vec<_> = transaction.added.iter().map(new_entry).collect();
         let (mut manifests, rewritten) =
             self.carry_over(&metadata, transaction, snapshot_id, &mut entries)?;
@@ -132,10 +136,12 @@ impl Table {
         if !transaction.removed.iter().chain(&rewritten).all(|uri| self.owner().has_written(uri)) {
             snapshot.summary.insert(history::KEEPS_PARENT.to_owned(), "true".to_owned());
         }
+
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for entry in entries {
             groups.entry((entry.file.spec_id, entry.file.content != Content::Data)).or_default().push(entry);
         }
+
         for ((spec_id, _), entries) in groups {
             let (spec, types) = partition_types(&metadata, spec_id)?;
             for entries in entries.chunks(2 * usize::try_from(FULL_MANIFEST_FILES).unwrap_or(1)) {
@@ -145,6 +151,7 @@ impl Table {
                 manifests.push(ManifestFile::new(uri, content.len(), entries, &types, &snapshot));
             }
         }
+
         let state =
             serde_json::to_string(&transaction.state.values).map_err(|error| corrupt(self.name(), error))?;
         let content =
@@ -165,6 +172,7 @@ impl Table {
         let removed = &transaction.removed;
         let mut current = self.current_manifests()?;
         current.retain(|manifest| manifest.live_file_count() != Some(0));
+
         let is_small = |manifest: &ManifestFile| manifest.live_file_count() < Some(FULL_MANIFEST_FILES);
         let should_merge =
             current.iter().filter(|manifest| is_small(manifest)).count() >= MAX_SMALL_MANIFESTS;
@@ -180,6 +188,7 @@ impl Table {
                 reused.push(manifest);
                 continue;
             }
+
             entries.extend(self.live_entries(&manifest)?.iter().map(|entry| {
                 if is_removed(entry) {
                     ManifestEntry { status: Status::Deleted, snapshot_id, ..entry.clone() }
@@ -189,6 +198,7 @@ impl Table {
             }));
             rewritten.push(manifest.manifest_path);
         }
+
         Ok((reused, rewritten))
     }
 }
@@ -228,6 +238,7 @@ fn summary(
     parent: Option<&Snapshot>,
 ) -> BTreeMap<String, String> {
     type Measure = fn(&DataFile) -> u64;
+
     let metrics: [(&str, &str, Measure); 6] = [
         ("data-files", "deleted", |file| u64::from(file.content == Content::Data)),
         ("records", "deleted", |file| if file.content == Content::Data { file.record_count } else { 0 }),
@@ -240,6 +251,7 @@ fn summary(
         }),
         ("files-size", "removed", |file| file.file_size_in_bytes),
     ];
+
     let files =
         |status: Status| entries.iter().filter(move |entry| entry.status == status).map(|entry| &entry.file);
     let mut summary = BTreeMap::from([("engine-name".to_owned(), "bareplane".to_owned())]);
@@ -256,6 +268,7 @@ fn summary(
         let total = previous.and_then(|previous| previous.checked_add(added)?.checked_sub(removed));
         summary.extend(total.map(|total| (total_key, total.to_string())));
     }
+
     let has_new_rows = files(Status::Added).any(|file| file.content == Content::Data);
     let has_deletes = files(Status::Deleted).next().is_some()
         || files(Status::Added).any(|file| file.content != Content::Data);

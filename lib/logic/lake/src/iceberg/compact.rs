@@ -52,6 +52,7 @@ impl Table {
         self.check_writable()?;
         self.complete_rollback(target_bytes)?;
         let has_key = !self.metadata().schema().identifier_field_ids.is_empty();
+
         // A writer may merge tiny files meanwhile, which must not undo the work on the others.
         let class = |file: &DataFile, has_deletes: bool| {
             if file.file_size_in_bytes < target_bytes / 4 * 3 || has_deletes {
@@ -93,14 +94,17 @@ impl Table {
         let delete_index = DeleteIndex::new(&files.deletes)?;
         let has_deletes = |entry| delete_index.uris(entry).next().is_some();
         let mut groups: BTreeMap<_, Vec<&ManifestEntry>> = BTreeMap::new();
+
         for entry in &files.data {
             if let Some(class) = class(&entry.file, has_deletes(entry)) {
                 groups.entry((entry.file.spec_id, &entry.file.partition, class)).or_default().push(entry);
             }
         }
+
         let mut groups: Vec<_> =
             groups.into_values().flat_map(|entries| self.split_by_age(entries)).collect();
         groups.retain(|entries| is_due(entries.len(), has_deletes(entries[0])));
+
         let mut compaction = Compaction::default();
         let mut rewrites = Vec::new();
         let mut input_bytes = 0;
@@ -108,6 +112,7 @@ impl Table {
             let mut output = DataWriter::new(self, &file_layout, target_bytes);
             output.commit_times =
                 entries.iter().map(|entry| self.commit_times(entry)).reduce(CommitTimes::union);
+
             let projection = Projection { table: self, layout: &file_layout, replaced: &HashMap::new() };
             for entry in &entries {
                 if should_stop() {
@@ -117,6 +122,7 @@ impl Table {
                 projection.copy(&entry.file, &delete_index.positions(self.io(), entry)?, &mut output)?;
                 input_bytes += entry.file.file_size_in_bytes;
             }
+
             let inputs =
                 entries.iter().map(|entry| (&*entry.file.file_path, delete_index.uris(entry).collect()));
             rewrites.push(Rewrite { inputs: inputs.collect(), outputs: output.finish()? });
@@ -125,6 +131,7 @@ impl Table {
                 input_bytes = 0;
             }
         }
+
         self.commit_rewrites(&layout, &rewrites, &mut compaction)?;
         Ok(compaction)
     }
@@ -150,17 +157,20 @@ impl Table {
                 live.get(uri)
                     .is_some_and(|entry| delete_index.uris(entry).all(|deletes| applied.contains(deletes)))
             };
+
             let is_readable = super::writer::is_readable_as(&layout.schema, table.metadata().schema());
             is_valid = rewrites
                 .iter()
                 .map(|rewrite| is_readable && rewrite.inputs.iter().all(is_unchanged))
                 .collect();
+
             let mut transaction =
                 Transaction { is_rewrite: true, state: table.state()?, ..Transaction::default() };
             for (rewrite, _) in rewrites.iter().zip(&is_valid).filter(|(_, is_valid)| **is_valid) {
                 transaction.removed.extend(rewrite.inputs.iter().map(|(uri, _)| (*uri).to_owned()));
                 transaction.added.extend(rewrite.outputs.iter().cloned());
             }
+
             let remaining =
                 files.data.iter().filter(|entry| !transaction.removed.contains(&entry.file.file_path));
             let needed: HashSet<_> = remaining.flat_map(|entry| delete_index.uris(entry)).collect();
@@ -169,6 +179,7 @@ impl Table {
             removed_files = transaction.removed.len() as u64;
             Ok(if removed_files > 0 { Some(transaction) } else { None })
         })?;
+
         compaction.removed_files += removed_files;
         for (rewrite, is_valid) in rewrites.iter().zip(is_valid) {
             if is_valid {
@@ -181,6 +192,7 @@ impl Table {
                 }
             }
         }
+
         Ok(())
     }
 }

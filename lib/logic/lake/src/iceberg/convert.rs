@@ -52,6 +52,7 @@ pub(super) fn convert(cell: &mut Cell<'static>, name: &str, from: ColumnType, to
         (Cell::Decimal(value), _) => value.to_string(),
         (Cell::Text(text), _) => text.to_string(),
     };
+
     let is_json_string = matches!(from, ColumnType::Text | ColumnType::Timestamp | ColumnType::Date);
     let json = if is_json_string { serde_json::Value::from(&*text).to_string() } else { text.clone() };
     let mut converted = Err("not JSON".to_owned());
@@ -66,6 +67,7 @@ pub(super) fn convert(cell: &mut Cell<'static>, name: &str, from: ColumnType, to
             _ => Cell::from_json(value, to).map(into_owned),
         };
     });
+
     *cell = converted
         .map_err(|reason| unsupported(format!("{name} cannot become {to}: a stored value: {reason}")))?;
     Ok(())

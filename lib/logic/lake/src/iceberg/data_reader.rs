@@ -56,6 +56,7 @@ impl Source {
             Self::Primitive(_) => return Ok(decoders[0].read(rows)?.cells),
             Self::Nested(assembler) => assembler,
         };
+
         let batches = decoders.iter_mut().map(|decoder| decoder.read(rows));
         let mut batches = batches.collect::<parquet::errors::Result<Vec<_>>>()?;
         let mut json = Vec::new();
@@ -169,6 +170,7 @@ impl<'a> DataReader<'a> {
         else {
             return Vec::new();
         };
+
         let mut position = 0;
         let mut excluded = Vec::new();
         for group in self.footer.row_groups().iter().filter(|group| group.num_rows() > 0) {
@@ -182,6 +184,7 @@ impl<'a> DataReader<'a> {
             }
             position += group.num_rows().cast_unsigned();
         }
+
         excluded
     }
 
@@ -200,12 +203,14 @@ impl<'a> DataReader<'a> {
             .collect();
         let mut position = 0;
         let mut row = vec![Cell::Null; columns.len()];
+
         for (group, rows) in self.footer.row_groups().iter().zip(self.row_group_sizes()) {
             let end = position + rows;
             if !is_wanted(position..end) {
                 position = end;
                 continue;
             }
+
             let open_column = |(index, field_type): &(usize, Type)| {
                 ColumnDecoder::open(self.io, &self.file.file_path, group.column(*index), rows, field_type)
             };
@@ -213,6 +218,7 @@ impl<'a> DataReader<'a> {
                 source.iter().flat_map(|source| source.columns()).map(open_column).collect()
             };
             let mut decoders = sources.iter().map(open).collect::<Result<Vec<Vec<_>>>>()?;
+
             while position < end {
                 let count = usize::try_from(end - position).map_or(BATCH_ROWS, |left| left.min(BATCH_ROWS));
                 let read = |(source, decoders): (&Option<Rc<Source>>, &mut Vec<ColumnDecoder>)| match source {
@@ -225,6 +231,7 @@ impl<'a> DataReader<'a> {
                     .map(read)
                     .collect::<parquet::errors::Result<Vec<_>>>()
                     .map_err(invalid)?;
+
                 for _ in 0..count {
                     for (cell, batch) in row.iter_mut().zip(&mut batches) {
                         *cell = batch.next().unwrap_or(Cell::Null);
@@ -234,6 +241,7 @@ impl<'a> DataReader<'a> {
                 }
             }
         }
+
         Ok(())
     }
 }

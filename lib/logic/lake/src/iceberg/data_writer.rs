@@ -157,6 +157,7 @@ impl DataWriter {
         if partition.file.is_none() && open_files >= MAX_OPEN_FILES {
             return self.finish_partition(index);
         }
+
         let file = self.spool_file(index)?;
         let spare =
             self.spare_buffer.take().unwrap_or_else(|| RowGroupBuffer::new(&self.layout.parquet_schema));
@@ -191,17 +192,20 @@ impl DataWriter {
         if self.partitions[index].buffer.rows == 0 && self.partitions[index].file.is_none() {
             return Ok(());
         }
+
         let spool_file = self.spool_file(index)?;
         let partition = &mut self.partitions[index];
         let mut rows =
             std::mem::replace(&mut partition.buffer, RowGroupBuffer::new(&self.layout.parquet_schema));
         self.buffered_bytes -= rows.bytes;
         partition.file = None;
+
         let directory = self.layout.partition_directory(&partition.key);
         let prefix = self.commit_times.map_or_default(CommitTimes::prefix);
         let uri = format!("{}{directory}{prefix}{}", self.data_directory, self.owner.file_name());
         let mut spool_file = lock(&spool_file);
         spool_file.write(&mut rows)?;
+
         let file = spool_file.finish(&self.io, &uri, &self.layout.fields)?;
         self.written_bytes += file.file_size_in_bytes - std::mem::take(&mut partition.written_bytes);
         self.finished.push(DataFile {
@@ -247,21 +251,25 @@ fn add_metrics(file: &mut DataFile, footer: &ParquetMetaData, fields: &[Field]) 
     let groups = footer.row_groups();
     file.split_offsets = groups.iter().map(|group| group.column(0).byte_range().0.cast_signed()).collect();
     let columns = footer.file_metadata().schema_descr().columns();
+
     for (index, (field, column)) in primitive_fields(fields).into_iter().zip(columns).enumerate() {
         let chunks = || groups.iter().map(|group| group.column(index));
         file.column_sizes.insert(
             field.id,
             chunks().map(parquet::file::metadata::ColumnChunkMetaData::compressed_size).sum(),
         );
+
         // Inside a list or a map, Parquet counts an empty one as a null, and no filter uses the bounds.
         if column.max_rep_level() > 0 {
             continue;
         }
+
         file.value_counts.insert(field.id, file.record_count.cast_signed());
         let null_counts = chunks().map(|chunk| chunk.statistics()?.null_count_opt());
         if let Some(nulls) = null_counts.sum::<Option<u64>>() {
             file.null_value_counts.insert(field.id, nulls.cast_signed());
         }
+
         let with_values = chunks().filter(|chunk| {
             chunk.statistics().and_then(Statistics::null_count_opt)
                 != Some(chunk.num_values().cast_unsigned())

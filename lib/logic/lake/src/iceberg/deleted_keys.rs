@@ -56,6 +56,7 @@ pub(super) fn append(
     let lines: String = keys.iter().flat_map(|(key, version)| [key, "\t", version, "\n"]).collect();
     let mut content = zstd::encode_all(lines.as_bytes(), 1).map_err(|error| corrupt(&uri, error))?;
     let mut count = keys.len() as u64;
+
     // Compressed frames can be concatenated.
     while let Some(previous) =
         files.pop_if(|previous| previous.keys < FULL_FILE_KEYS && previous.keys <= 2 * count)
@@ -63,6 +64,7 @@ pub(super) fn append(
         content.splice(..0, table.io().find(&previous.uri)?.unwrap_or_default());
         count += previous.keys;
     }
+
     table.io().create(&uri, &content)?;
     files.push(KeyFile { uri, keys: count, latest: latest.to_owned() });
     let full_files = files.iter().filter(|file| file.keys >= FULL_FILE_KEYS).count();

@@ -53,6 +53,7 @@ impl<'a> DeleteIndex<'a> {
                 None => index.by_partition.entry((file.spec_id, &file.partition)).or_default().push(entry),
             }
         }
+
         Ok(index)
     }
 
@@ -82,6 +83,7 @@ impl<'a> DeleteIndex<'a> {
         for entry in self.own_files(data) {
             positions.extend(read_positions(io, &entry.file)?.remove(uri).unwrap_or_default());
         }
+
         let mut cache = self.shared_positions.borrow_mut();
         for ManifestEntry { file, .. } in self.shared_files(data) {
             if !cache.contains_key(&*file.file_path) {
@@ -89,6 +91,7 @@ impl<'a> DeleteIndex<'a> {
             }
             positions.extend(cache[&*file.file_path].get(uri).into_iter().flatten());
         }
+
         positions.retain(|position| *position < data.file.record_count);
         positions.sort_unstable();
         positions.dedup();
@@ -131,8 +134,10 @@ pub(super) fn write_positions(
         }
         spool_file.write(&mut rows)?;
     }
+
     let uri = format!("{}deletes-{}", table.data_directory(), table.file_name());
     let mut file = spool_file.finish(table.io(), &uri, &fields)?;
+
     // Readers match by these bounds, which Parquet's statistics would truncate.
     file.lower_bounds.insert(PATH_ID, data.file_path.clone().into());
     file.upper_bounds.insert(PATH_ID, data.file_path.clone().into());

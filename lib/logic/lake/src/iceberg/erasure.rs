@@ -65,6 +65,7 @@ impl Table {
                 found.push(uri);
             }
         }
+
         Ok(found)
     }
 

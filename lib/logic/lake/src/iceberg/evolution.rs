@@ -35,10 +35,12 @@ impl TableDefinition<'_> {
         let fields = self.schema.columns().iter().map(field).collect();
         let mut schema = crate::iceberg_spec::Schema { fields, ..crate::iceberg_spec::Schema::default() };
         assign_ids(&mut schema.fields, true, &mut 0);
+
         schema.identifier_field_ids = key_field_ids(&schema, self.key)?;
         for field in &mut schema.fields {
             field.required = schema.identifier_field_ids.contains(&field.id);
         }
+
         let mut fields = partition_fields(&schema, self.partitioning)?;
         for (id, field) in (1000..).zip(&mut fields) {
             field.field_id = id;
@@ -123,6 +125,7 @@ fn partition_fields(
         }
         fields.push(field);
     }
+
     Ok(fields)
 }
 
@@ -149,10 +152,12 @@ pub(super) fn exact_spec(
         spec.fields.len() == fields.len()
             && spec.fields.iter().zip(&fields).all(|(left, right)| is_equivalent(left, right))
     };
+
     let mut candidates = std::iter::once(metadata.default_spec()).chain(&metadata.partition_specs);
     if let Some(spec) = candidates.find(matches) {
         return Ok(spec.clone());
     }
+
     let mut last_id = metadata.last_partition_id;
     for field in &mut fields {
         let mut earlier_fields = metadata.partition_specs.iter().flat_map(|spec| &spec.fields);
@@ -168,6 +173,7 @@ pub(super) fn exact_spec(
         }
         field.field_id = last_id;
     }
+
     let spec_id = metadata.partition_specs.iter().map(|spec| spec.spec_id + 1).max().unwrap_or(0);
     Ok(PartitionSpec { spec_id, fields })
 }
@@ -191,8 +197,10 @@ pub(super) fn widened(
         key_ids.contains(&id) || partition_fields().any(|partition| is_source(partition.source_id))
     };
     let mut fitting_types = source_types.clone();
+
     let mut values = HashMap::new();
     fitting_types.observe_row(row);
+
     // An invalid row is reported when it is written.
     let _ = ndjson::for_each_field(row, |name, value| _ = values.insert(name.decode(), value));
     for column in columns.columns() {
@@ -210,6 +218,7 @@ pub(super) fn widened(
             schema.fields.extend(fields);
             continue;
         };
+
         let current_type = column_type(field)
             .ok_or_else(|| format!("{name} is a {}, which cannot be written here", field.field_type))?;
         let wider = new_field(*last_column_id + 1, column);
@@ -221,6 +230,7 @@ pub(super) fn widened(
             }
             continue;
         }
+
         if field.field_type != wider.field_type && field.field_type.is_promotable_to(&wider.field_type) {
             field.field_type = wider.field_type;
         } else if is_key_or_partition(field.id) {
@@ -240,6 +250,7 @@ pub(super) fn widened(
             };
         }
     }
+
     Ok(schema)
 }
 
@@ -258,6 +269,7 @@ fn fit_value(
     if !is_nested && field.field_type != Type::Uuid || shred::validate(field, value).is_ok() {
         return;
     }
+
     let is_from_source = source_types.get(&column.name) == Some(column.data_type)
         && match value {
             Value::Array(_) | Value::Object(_) => is_nested,
@@ -267,6 +279,7 @@ fn fit_value(
     let plain = || {
         if is_from_source { Some(Field { required: field.required, ..new_field(0, column) }) } else { None }
     };
+
     let Some(wider) =
         logical_type::widened(field, value, source_types.logical_field(&column.name)).or_else(plain)
     else {
@@ -300,6 +313,7 @@ pub(super) fn updates_for(
         updates
             .push(Update::SetCurrentSchema { schema_id: equal.map_or(next_id, |schema| schema.schema_id) });
     }
+
     // A spec that another engine has made the default in the meantime stays the default.
     if metadata.spec(spec.spec_id).is_none() {
         updates.push(Update::AddSpec { spec: spec.clone() });

@@ -57,6 +57,7 @@ impl Table {
                 unsupported("the table has gc.enabled=false: other tables may share its files").into()
             );
         }
+
         // The snapshots by which a rollback is recognized are about to go.
         self.complete_rollback(DEFAULT_FILE_BYTES)?;
         let mut expired: Vec<Snapshot> = Vec::new();
@@ -66,15 +67,18 @@ impl Table {
                 .extend(expiry.snapshot_ids.iter().filter_map(|id| table.metadata().snapshot(*id)).cloned());
             Ok(expiry.updates())
         })?;
+
         expired.sort_by_key(|snapshot| snapshot.snapshot_id);
         expired.dedup_by_key(|snapshot| snapshot.snapshot_id);
         expired.retain(|snapshot| self.metadata().snapshot(snapshot.snapshot_id).is_none());
+
         let deleted_keys = deleted_keys::list(&self.state()?.values)?;
         let mut retained =
             deleted_keys.iter().map(|file| normalize(&file.uri)).collect::<Result<HashSet<_>>>()?;
         for snapshot in &self.metadata().snapshots {
             self.collect_files(snapshot, &mut retained, &mut drop)?;
         }
+
         let mut seen = retained.clone();
         let mut unused = Vec::new();
         for snapshot in &expired {
@@ -83,11 +87,13 @@ impl Table {
                 self.collect_files(snapshot, &mut seen, &mut |uri| unused.push(uri))?;
             }
         }
+
         let directories = self.directories()?;
         // A file outside the table's directories was imported, and is not the table's to remove.
         unused.retain(|uri| {
             self.owner().has_written(uri) || directories.iter().any(|directory| uri.starts_with(directory))
         });
+
         let versions = self.metadata().previous_files().chain([&*self.version.metadata_location]);
         // Unique names are compared without their directory, which a symbolic link may spell differently.
         let known: HashSet<_> = seen.iter().map(String::as_str).chain(versions).map(last_part).collect();
@@ -96,6 +102,7 @@ impl Table {
                 || name.sequence_number.is_some_and(|number| number <= self.metadata().last_sequence_number)
         };
         let mut unknown_files = 0;
+
         for directory in &directories {
             for (path, bytes) in self.io().directory(directory)?.list_data_files()? {
                 let name = FileName::parse(&path).filter(is_settled);
@@ -108,9 +115,11 @@ impl Table {
                 }
             }
         }
+
         for uri in unused.iter() {
             self.io().remove(uri)?;
         }
+
         let old_versions = self.catalog.backend.remove_old_versions(&self.version, now_ms - ORPHAN_AGE_MS)?;
         let files = unused.len() as u64 + old_versions;
         Ok(Expiration { snapshots: expired.len() as u64, files, unknown_files })
@@ -150,6 +159,7 @@ impl Table {
             }
             is_new
         };
+
         add(&snapshot.manifest_list);
         for file in deleted_keys::list(&self.stored_state(snapshot)?.unwrap_or_default())? {
             add(&file.uri);
@@ -161,6 +171,7 @@ impl Table {
                 }
             }
         }
+
         Ok(())
     }
 }

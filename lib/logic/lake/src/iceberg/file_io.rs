@@ -156,5 +156,6 @@ pub(super) fn normalize(uri: &str) -> Result<String> {
     if url.split('/').any(|component| component == "..") {
         return Err(unsupported(format!("{uri} contains `..`")).into());
     }
+
     Ok(url)
 }

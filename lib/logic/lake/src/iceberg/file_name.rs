@@ -91,6 +91,7 @@ impl FileName {
         let uuid = Uuid::try_parse(uuid).ok().filter(|uuid| uuid.get_version_num() == 7)?;
         let (seconds, nanos) = uuid.get_timestamp()?.to_unix();
         let mark = prefix.rsplit('-').nth(1).and_then(|mark| mark.strip_prefix('t'));
+
         ["parquet", "avro", "metadata.json", super::deleted_keys::EXTENSION].contains(&extension).then_some(
             Self {
                 owner: mark.and_then(|digits| u64::from_str_radix(digits, 16).ok()).map(Owner),

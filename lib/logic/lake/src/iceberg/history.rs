@@ -41,12 +41,14 @@ pub(super) fn trimming_updates(metadata: &TableMetadata) -> Vec<Update> {
         let property = (DELETE_AFTER_COMMIT.to_owned(), "true".to_owned());
         updates.push(Update::SetProperties { updates: BTreeMap::from([property]) });
     }
+
     let setting = |key: &str| metadata.properties.get(key).and_then(|count| count.parse::<usize>().ok());
     let is_allowed = is_enabled(metadata, "gc.enabled") != Some(false) && !metadata.has_other_branches();
     let Some(recent) = setting(RECENT_SNAPSHOTS).filter(|_| is_allowed) else { return updates };
     let recent = recent.max(setting("history.expire.min-snapshots-to-keep").unwrap_or(1));
     let mut snapshots: Vec<_> = metadata.snapshots.iter().collect();
     snapshots.sort_by_key(|snapshot| snapshot.sequence_number);
+
     // Readers of the table's changes must be able to tell expired rows from deleted ones.
     let is_expiry = |snapshot: &Snapshot| snapshot.summary.contains_key(OPERATION);
     let keeps_parent = snapshots
@@ -61,6 +63,7 @@ pub(super) fn trimming_updates(metadata: &TableMetadata) -> Vec<Update> {
             updates.push(Update::RemoveSnapshots { snapshot_ids: vec![snapshot.snapshot_id] });
         }
     }
+
     updates
 }
 

@@ -49,6 +49,7 @@ impl Table {
             after.as_ref().is_some_and(|after| upper <= after)
                 || until.as_ref().is_some_and(|until| lower > until)
         };
+
         for scan in files {
             let bounds_of = |field: &Field| {
                 let [lower, upper] = [&scan.file.lower_bounds, &scan.file.upper_bounds]
@@ -61,6 +62,7 @@ impl Table {
             {
                 continue;
             }
+
             let reader = DataReader::open(self.io(), &scan.file)?;
             let columns = fields
                 .iter()
@@ -69,6 +71,7 @@ impl Table {
             let excluded = index
                 .and_then(|index| columns[index])
                 .map_or_default(|column| reader.excluded_groups(column, is_outside));
+
             let write_row = |position, cells: &mut [Cell<'static>]| {
                 let value = index.and_then(|index| match &cells[index] {
                     Cell::Int(number) => Some(Literal::Long(*number)),
@@ -80,6 +83,7 @@ impl Table {
                 {
                     return Ok(());
                 }
+
                 row.clear();
                 for (field, cell) in fields.iter().zip(&*cells) {
                     row.push(if row.is_empty() { b'{' } else { b',' });
@@ -94,12 +98,14 @@ impl Table {
                             .ok_or_else(|| corrupt(&scan.file.file_path, "a value is out of range"))?,
                     }
                 }
+
                 row.push(b'}');
                 on_row(&row);
                 Ok(())
             };
             reader.for_each_row(&columns, |rows| !excluded.contains(&rows.start), write_row)?;
         }
+
         Ok(())
     }
 }

@@ -66,6 +66,7 @@ impl KeyIndex {
         if search.keys.is_empty() {
             return Ok(());
         }
+
         self.keys.extend(search.keys.values().map(|key| ((*key).clone(), None)));
         let files = table.live_files()?;
         let delete_index = DeleteIndex::new(&files.deletes)?;
@@ -104,6 +105,7 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         if !self.may_be_in(&entry.file) {
             return Ok(Vec::new());
         }
+
         let reader = DataReader::open(self.table.io(), &entry.file)?;
         let columns = self.fields.iter().map(|field| reader.column(field, self.table.metadata()));
         let columns = columns.collect::<Result<Vec<_>>>()?;
@@ -123,10 +125,12 @@ impl<'t, 'k> KeySearch<'t, 'k> {
                 Ok(())
             },
         )?;
+
         if !matches.is_empty() {
             let deleted = delete_index.positions(self.table.io(), entry)?;
             matches.retain(|row| deleted.binary_search(&row.position).is_err());
         }
+
         if reader.column_with_id(VERSION_ID).is_some() {
             let positions: Vec<_> = matches.iter().map(|row| row.position).collect();
             read_versions(
@@ -139,6 +143,7 @@ impl<'t, 'k> KeySearch<'t, 'k> {
                 },
             )?;
         }
+
         Ok(matches)
     }
 
@@ -152,6 +157,7 @@ impl<'t, 'k> KeySearch<'t, 'k> {
             if matches.peek().is_none() {
                 continue;
             }
+
             let reader = DataReader::open(self.table.io(), &entry.file)?;
             let columns = fields.iter().map(|field| reader.column(field, self.table.metadata()));
             reader.for_each_row(
@@ -164,6 +170,7 @@ impl<'t, 'k> KeySearch<'t, 'k> {
                 },
             )?;
         }
+
         Ok(found)
     }
 

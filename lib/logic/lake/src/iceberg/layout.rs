@@ -98,11 +98,13 @@ impl Layout {
                 None => {}
             }
         }
+
         let partition_types = spec
             .fields
             .iter()
             .map(|field| field.result_type(&schema))
             .collect::<crate::iceberg_spec::Result<_>>()?;
+
         let partition_source = |source_id: i32| {
             let path = schema.path_to(source_id)?;
             let cell = fields.iter().position(|field| field.id == path[0].id)?;
@@ -114,6 +116,7 @@ impl Layout {
         let is_constrained = |field: &Field| {
             field.required || is_converted(field) || matches!(field.field_type, Type::Int | Type::Float)
         };
+
         Ok(Self {
             columns: crate::Table::from_schema(Schema::new(columns).map_err(unsupported)?)?,
             parquet_schema: parquet_schema(&fields)?,
@@ -209,6 +212,7 @@ impl Layout {
                 .map(|c| if c.is_ascii_alphanumeric() || c == '-' { c } else { '_' })
                 .collect()
         };
+
         let time_prefix = |micros: i64, length: usize| {
             let mut text = String::new();
             values::time::write_rfc3339(micros, &mut text);
@@ -325,6 +329,7 @@ fn parquet_field(field: &Field) -> Result<Node> {
         let entry = entry.with_fields(parquet_fields(field.field_type.children())?).build()?;
         Ok(group().with_logical_type(Some(logical_type)).with_fields(vec![Arc::new(entry)]).build()?)
     };
+
     let timestamp = |is_utc| Some(LogicalType::timestamp(is_utc, TimeUnit::MICROS));
     let (physical_type, logical_type) = match field.field_type {
         Type::Struct(ref members) => return Ok(group().with_fields(parquet_fields(members)?).build()?),
@@ -352,6 +357,7 @@ fn parquet_field(field: &Field) -> Result<Node> {
         Type::Binary => (Physical::BYTE_ARRAY, None),
         Type::String | Type::Other(_) => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
     };
+
     let mut builder = Node::primitive_type_builder(&field.name, physical_type)
         .with_id(Some(field.id))
         .with_repetition(repetition)
@@ -367,5 +373,6 @@ fn parquet_field(field: &Field) -> Result<Node> {
         Type::Fixed(length) => builder = builder.with_length(length.into()),
         _ => {}
     }
+
     Ok(builder.build()?)
 }

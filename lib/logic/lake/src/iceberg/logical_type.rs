@@ -103,6 +103,7 @@ fn widen_number(field: &mut Field, value: Value, declared: Option<&Field>) {
     if validate(field, value).is_ok() {
         return;
     }
+
     let promoted = declared.map(|declared| declared.field_type.clone());
     let promoted = promoted.filter(|promoted| field.field_type.is_promotable_to(promoted));
     let decimal = column_type(field).and_then(|current| current.widened_for(&value));

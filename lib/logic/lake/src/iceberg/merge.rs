@@ -47,6 +47,7 @@ impl Projection<'_> {
                 replaced.push((index, stored));
             }
         }
+
         reader.for_each_row(&columns, is_group_wanted, |position, cells| {
             if !is_wanted(position) {
                 return Ok(());
@@ -69,6 +70,7 @@ impl Projection<'_> {
         let reader = DataReader::open(self.table.io(), file)?;
         let field = self.replaced.get(&index).unwrap_or(&self.layout.fields[index]);
         let stored_type = column_type(field).unwrap_or(ColumnType::Json);
+
         reader.for_each_row(
             &[reader.column(field, self.table.metadata())?],
             |_| true,
@@ -144,12 +146,14 @@ impl Merge<'_> {
         if self.changes.is_empty() && replaced.is_empty() {
             return Ok(merged);
         }
+
         let rows = self
             .changes
             .keys
             .iter()
             .filter_map(|(key, state)| Some((key, state.row.as_ref()?, &state.version)));
         let mut rows: Vec<_> = rows.collect();
+
         // Sorted files have narrow key ranges, by which later merges skip them.
         rows.sort_unstable_by_key(|(key, _, _)| *key);
         let mut base_rows =
@@ -165,6 +169,7 @@ impl Merge<'_> {
         } else {
             self.delete_rows(&files, &mut base_rows, &mut output, &mut merged)?;
         }
+
         let has_versions = layout.fields.last().is_some_and(|field| field.id == VERSION_ID);
         for (_, row, version) in rows {
             let mut cells: Vec<_> = row.cells.iter().map(borrowed).collect();
@@ -175,6 +180,7 @@ impl Merge<'_> {
                     cells[*index] = borrowed(&base[*index]);
                 }
             }
+
             if let Some((cell, version)) = cells.last_mut().zip(version.as_deref())
                 && has_versions
             {
@@ -182,6 +188,7 @@ impl Merge<'_> {
             }
             push_complete(layout, &cells, &mut output)?;
         }
+
         merged.transaction.added.extend(output.finish()?);
         Ok(merged)
     }
@@ -201,6 +208,7 @@ impl Merge<'_> {
         let has_new_files = files.data.iter().any(is_new);
         let search =
             KeySearch::new(table, self.key_fields, self.index.keys.keys().take_while(|_| has_new_files));
+
         for entry in &files.data {
             let file = &entry.file;
             let new_matches = if is_new(entry) { search.find(entry, &delete_index)? } else { Vec::new() };
@@ -208,15 +216,18 @@ impl Merge<'_> {
             if !new_matches.iter().all(|row| row.version.is_none() || was_seen(row)) {
                 return Err(conflict());
             }
+
             let matches = self.index.files.get(&file.file_path).unwrap_or(&new_matches);
             let must_rewrite = self.projection.must_rewrite(file)?;
             if !must_rewrite && matches.is_empty() && self.changes.truncates.is_empty() {
                 continue;
             }
+
             let mut deleted = delete_index.positions(table.io(), entry)?;
             let live: Vec<_> =
                 matches.iter().filter(|row| deleted.binary_search(&row.position).is_err()).collect();
             self.read_base_rows(file, &live, base_rows)?;
+
             let former_count = deleted.len();
             deleted.extend(
                 live.iter().filter(|row| self.changes.keys.contains_key(&row.key)).map(|row| row.position),
@@ -227,15 +238,18 @@ impl Merge<'_> {
             if !must_rewrite && deleted.len() == former_count {
                 continue;
             }
+
             merged.deleted_rows += (deleted.len() - former_count) as u64;
             // The new delete file repeats the old positions, so that a data file has only one.
             removed
                 .extend(delete_index.own_files(entry).iter().map(|deletes| deletes.file.file_path.clone()));
+
             let has_rows_left = (deleted.len() as u64) < file.record_count;
             if has_rows_left && !must_rewrite {
                 added.push(write_positions(table, layout, file, &deleted)?);
                 continue;
             }
+
             if has_rows_left {
                 if self.key_fields.is_empty() {
                     // Its rows keep their age, by which they may expire.
@@ -248,8 +262,10 @@ impl Merge<'_> {
                 }
                 merged.rewritten_files += 1;
             }
+
             removed.insert(file.file_path.clone());
         }
+
         if files.data.iter().all(|entry| removed.contains(&entry.file.file_path)) {
             removed.extend(files.deletes.iter().map(|entry| entry.file.file_path.clone()));
         }
@@ -270,6 +286,7 @@ impl Merge<'_> {
                 },
             )?;
         }
+
         Ok(positions)
     }
 
@@ -278,11 +295,13 @@ impl Merge<'_> {
         if rows.is_empty() {
             return Ok(());
         }
+
         rows.sort_unstable_by_key(|row| row.position);
         let positions: Vec<_> = rows.iter().map(|row| row.position).collect();
         let reader = DataReader::open(self.projection.table.io(), file)?;
         let is_wanted = |position| positions.binary_search(&position).is_ok();
         let mut rows = rows.into_iter();
+
         self.projection.read(
             &reader,
             |group| overlaps(&positions, &group),

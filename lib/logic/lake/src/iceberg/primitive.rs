@@ -57,6 +57,7 @@ pub(super) fn to_cell(value: Literal, field_type: &Type) -> Option<Cell<'static>
         (Literal::Decimal(value), _) => return Some(Cell::Decimal(value)),
         (Literal::Text(text), _) => return Some(Cell::Text(text.into())),
     }
+
     Some(Cell::Text(str::from_utf8(&json[1..json.len() - 1]).ok()?.to_owned().into()))
 }
 
@@ -74,6 +75,7 @@ pub(super) fn parse_json<'a>(value: Value<'a>, field: &Field) -> Result<Cell<'a>
         }
         _ => None,
     };
+
     let parse = || Cell::from_json(value, column_type(field).unwrap_or(ColumnType::Json));
     match expanded.map_or_else(parse, |number| Ok(Cell::Int(number)))? {
         Cell::Int(value) if field.field_type == Type::Int && i32::try_from(value).is_err() => {
@@ -116,6 +118,7 @@ pub(super) fn write_json(cell: &Cell, field: &Field, out: &mut Vec<u8>) -> Optio
         }
         (Cell::Text(text), _) => ndjson::quote(text, out),
     }
+
     Some(())
 }
 

@@ -31,6 +31,7 @@ pub(super) fn push_row(fields: &[Field], cells: &[Cell], buffer: &mut RowGroupBu
         }
         .map_err(|error| error.in_field(&field.name))?;
     }
+
     Ok(())
 }
 
@@ -79,6 +80,7 @@ impl Shredder<'_> {
         if matches!(value, Value::Null | Value::Missing) {
             return self.cell(field, &Cell::Null, parent);
         }
+
         match &field.field_type {
             Type::Struct(members) => self.members(members, value, levels),
             Type::List(element) => {
@@ -97,6 +99,7 @@ impl Shredder<'_> {
                 if entries.is_empty() {
                     self.absent(field, levels);
                 }
+
                 entries.into_iter().enumerate().try_for_each(|(index, (name, item))| {
                     if self.buffer.is_none() && !names.insert(name.decode()) {
                         return Err(ValueError::new("a map has the same key twice"));
@@ -124,6 +127,7 @@ impl Shredder<'_> {
                 None => return Err(ValueError::new("no such field").in_field(&name)),
             }
         }
+
         for (member, value) in members.iter().zip(values) {
             self.value(member, value, levels).map_err(|error| error.in_field(&member.name))?;
         }
@@ -145,6 +149,7 @@ impl Shredder<'_> {
             }
             _ => None,
         };
+
         if let Some(buffer) = &mut self.buffer {
             // As in a flat row, a value has a level above zero, even if its column stores no levels.
             let levels = ((parent.definition + i16::from(!field.required)).max(1), parent.repetition);
@@ -154,6 +159,7 @@ impl Shredder<'_> {
                 _ => buffer.push_cell(self.column, levels, cell),
             }
         }
+
         self.column += 1;
         Ok(())
     }

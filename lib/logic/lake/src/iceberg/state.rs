@@ -96,6 +96,7 @@ impl Table {
         let Some(latest) = described.max(newest.map(|snapshot| snapshot.sequence_number)) else {
             return Ok(State { values: properties, rollback: None });
         };
+
         // The last commit among the ancestors, or else the oldest of them.
         let mut base = metadata.current_snapshot();
         if base.is_some_and(|current| !has_set_state(current)) {
@@ -106,6 +107,7 @@ impl Table {
             };
             base = std::iter::successors(base, parent).take(by_id.len()).last();
         }
+
         let restored = match base {
             None => Some(BTreeMap::new()),
             Some(base) if base.summary.contains_key(HEADER_KEY) => {
@@ -127,6 +129,7 @@ impl Table {
             }
             Some(_) => return Ok(State { values: properties, rollback: None }),
         };
+
         // Without a stored state, every input keeps its offsets and counts as lost.
         let is_known = restored.is_some();
         let mut values = restored.unwrap_or_else(|| properties.clone());
@@ -144,11 +147,13 @@ impl Table {
                 values.entry(key.clone()).or_insert_with(|| value.clone());
             }
         }
+
         let sequence_number = base.filter(|base| has_set_state(base)).map_or(0, |base| base.sequence_number);
         if is_known && sequence_number == latest {
             // The table was rolled forward again.
             values.retain(|key, _| !key.starts_with(LOST_PREFIX));
         }
+
         let replaced_fields = base.map_or_default(|base| replaced_since(metadata, base));
         Ok(State { values, rollback: Some(Rollback { sequence_number, replaced_fields }) })
     }

@@ -155,6 +155,7 @@ impl Table {
                 TableWriter::restore_columns(self.copy(), &rollback.replaced_fields, target_bytes)?;
             return self.refresh().map(|()| rewritten_files);
         }
+
         self.commit_updates(|table| {
             let state = table.state()?;
             let updates = state
@@ -171,6 +172,7 @@ impl Table {
         if self.catalog.backend.is_current(&self.name, &self.version)? {
             return Ok(());
         }
+
         let current = self.catalog.backend.load(&self.name)?;
         let Some(current) =
             current.filter(|current| current.metadata.table_uuid == self.metadata().table_uuid)

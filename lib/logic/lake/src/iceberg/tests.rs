@@ -69,6 +69,7 @@ impl Fixture {
                 Cell::Text(text) => text.to_string(),
                 other => format!("{other:?}"),
             };
+
             reader
                 .for_each_row(
                     &columns,
@@ -82,6 +83,7 @@ impl Fixture {
                 )
                 .unwrap();
         }
+
         rows.sort();
         rows
     }
@@ -155,6 +157,7 @@ fn an_update_moves_a_row_between_partitions_and_keys_with_its_unchanged_values()
             r#"{"id":3,"city":"Oslo"}"#,
         ],
     );
+
     let mut writer = lake.writer();
     write(&mut writer, 7, 1, Some(r#"{"id":7,"city":"Rome"}"#), Some(1));
     write(&mut writer, 7, 5, Some(r#"{"id":7,"city":"Bern"}"#), Some(7));
@@ -163,6 +166,7 @@ fn an_update_moves_a_row_between_partitions_and_keys_with_its_unchanged_values()
     assert_eq!(writer.parse_key([Some("{}"), None]).unwrap_err().reason, "the key is missing or null");
     assert_eq!(writer.commit(offsets("b", 1)).unwrap().deleted_rows, 2);
     assert_eq!(lake.rows(), ["1 Oslo new", "3 Oslo Null", "7 Bern long"]);
+
     writer.truncate(|version| version < "4");
     writer.push(br#"{"id":3,"city":"Rome"}"#).unwrap().unwrap();
     assert_eq!(writer.commit(offsets("b", 2)).unwrap().deleted_rows, 2);
@@ -178,6 +182,7 @@ fn versions_outlive_compaction_and_expiry_and_follow_a_rollback() {
         let found = writer.fetch(&keys, |_| true).unwrap();
         keys.map(|key| found.get(&key).map(|stored| (stored.version.clone().unwrap(), stored.has_row)))
     };
+
     let mut writer = lake.writer();
     for (version, id, row) in
         [(1, 1, Some(r#"{"id":1}"#)), (2, 2, Some(r#"{"id":2}"#)), (3, 3, None), (4, 9, None), (5, 1, None)]
@@ -185,6 +190,7 @@ fn versions_outlive_compaction_and_expiry_and_follow_a_rollback() {
         write(&mut writer, id, version, row, None);
         writer.commit(offsets("a", version.into())).unwrap();
     }
+
     let stored = |version: &str, has_row| Some((version.to_owned(), has_row));
     assert_eq!(versions(), [stored("5", false), stored("2", true), stored("3", false)]);
     roll_back(&lake, 3);
@@ -228,13 +234,16 @@ fn frequent_commits_keep_few_versions_and_snapshots_and_a_slow_writer_loses_noth
     let updates = [("bareplane.history.recent-snapshots".to_owned(), "5".to_owned())].into();
     let update = crate::iceberg_spec::Update::SetProperties { updates };
     lake.table().commit_updates(|_| Ok(vec![update.clone()])).unwrap();
+
     let stale = lake.table();
     for number in 0..30 {
         lake.load(&number.to_string(), &[r#"{"a":1}"#]);
     }
+
     assert!(stale.catalog.backend.commit("t", &stale.version, &[update]).unwrap().is_none());
     let files = std::fs::read_dir(lake.directory.path().join("t/metadata")).unwrap();
     assert_eq!(files.filter(|file| file.as_ref().unwrap().path().extension().unwrap() == "json").count(), 11);
+
     // The first snapshot, the six latest, and another if a new hour has begun.
     assert!((7..=8).contains(&lake.table().metadata().snapshots.len()));
     lake.table().expire(None, now_ms() + 4 * DAY_MS).unwrap();
@@ -251,6 +260,7 @@ fn a_type_that_cannot_be_promoted_rewrites_stored_and_uncommitted_rows() {
         .unwrap()
         .unwrap();
     writer.push(br#"{"n":13,"new":"s"}"#).unwrap().unwrap();
+
     assert_eq!(writer.commit(offsets("b", 1)).unwrap().rewritten_files, 0);
     writer.push(br#"{"n":14}"#).unwrap().unwrap();
     writer.widen(&schema(r#"{"n":"decimal(22,2)"}"#), &SourceTypes::default()).unwrap().unwrap();
@@ -277,10 +287,12 @@ fn compaction_does_not_bring_back_a_row_that_was_deleted_meanwhile() {
     let lake = Fixture::new(r#"{"id":"int","p":"int"}"#, &["id"], &["p"]);
     lake.load("a", &[r#"{"id":1,"p":1}"#, r#"{"id":2,"p":1}"#, r#"{"id":3,"p":2}"#]);
     lake.load("b", &[r#"{"id":4,"p":1}"#, r#"{"id":5,"p":2}"#]);
+
     let mut stale = lake.table();
     let mut writer = lake.writer();
     write(&mut writer, 1, 1, None, None);
     writer.commit(offsets("c", 1)).unwrap();
+
     let first = stale.compact(TARGET_BYTES, || false).unwrap();
     assert_eq!((first.removed_files, first.added_files.len(), first.conflicts), (2, 1, 1));
     assert_eq!(lake.table().compact(TARGET_BYTES, || false).unwrap().removed_files, 3);
@@ -296,6 +308,7 @@ fn expiry_removes_replaced_files_at_once_and_orphans_only_when_they_are_old() {
     for number in 0..105 {
         lake.load(&number.to_string(), &[r#"{"a":1}"#]);
     }
+
     fenced.commit(offsets("0", 1)).unwrap_err();
     assert!(lake.table().current_manifests().unwrap().len() <= 33, "small manifests are merged");
     lake.table().compact(TARGET_BYTES, || false).unwrap();
@@ -326,10 +339,12 @@ fn expiry_keeps_the_files_of_other_tables_and_those_whose_table_is_unknown() {
         (format!("metadata/00001-{}.metadata.json", unmarked()), metadata("other"), true),
         (format!("metadata/00002-{}.metadata.json", unmarked()), metadata(&uuid), false),
     ];
+
     let directory = lake.directory.path().join("t");
     for (name, content, _) in files.iter() {
         std::fs::write(directory.join(name), content).unwrap();
     }
+
     assert_eq!(lake.table().expire(None, now_ms() + 4 * DAY_MS).unwrap().unknown_files, 3);
     for (name, _, is_kept) in &files {
         assert_eq!(directory.join(name).exists(), *is_kept, "{name}");
@@ -344,10 +359,12 @@ fn expiry_removes_a_young_manifest_only_if_no_commit_can_name_it() {
     };
     let overtaken = manifest();
     lake.load("a", &[r#"{"a":1}"#]);
+
     let files = [overtaken, manifest()];
     for file in files.iter() {
         std::fs::write(file, "").unwrap();
     }
+
     lake.table().expire(None, now_ms()).unwrap();
     assert_eq!((files.map(|file| file.exists()), lake.rows().len()), ([false, true], 1));
 }

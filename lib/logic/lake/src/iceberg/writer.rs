@@ -113,6 +113,7 @@ impl TableWriter {
         let table_key = names(&schema.identifier_field_ids);
         let table_key = table_key.ok_or_else(|| unsupported("the table's key is inside a nested column"))?;
         let is_same_key = key.len() == table_key.len() && key.iter().all(|name| table_key.contains(name));
+
         if !key.is_empty() && !table_key.is_empty() && !is_same_key {
             return Err(unsupported(format!(
                 "the table's key is {}, not {}",
@@ -121,6 +122,7 @@ impl TableWriter {
             ))
             .into());
         }
+
         let stored_ids =
             metadata.properties.get(KEY_PROPERTY).and_then(|ids| serde_json::from_str::<Vec<_>>(ids).ok());
         let stored_key = stored_ids.and_then(|ids| names(&ids)).unwrap_or_default();
@@ -132,6 +134,7 @@ impl TableWriter {
         } else {
             None
         };
+
         let state = table.state()?;
         Ok(Self {
             offsets: state.offsets(OFFSETS_PREFIX)?,
@@ -273,6 +276,7 @@ impl TableWriter {
             };
             schema = schema.with_type(&column.name, new_type);
         }
+
         let old_layout = Arc::clone(&self.layout);
         Ok(self.widen_with(&schema, source, row)?.map(|()| !Arc::ptr_eq(&old_layout, &self.layout)))
     }
@@ -310,6 +314,7 @@ impl TableWriter {
         let mut range = NumberRange::default();
         let Some(index) = self.schema().position(name) else { return Ok(range) };
         self.staged.extend(self.appended.finish()?);
+
         let stored: Vec<_> = self
             .table
             .live_files()?
@@ -318,6 +323,7 @@ impl TableWriter {
             .map(|entry| entry.file)
             .filter(|_| !self.changes.is_reset)
             .collect();
+
         for (files, replaced) in
             [(&stored, replaced_fields(&self.base_schema, &self.layout)), (&self.staged, HashMap::new())]
         {
@@ -326,6 +332,7 @@ impl TableWriter {
                 projection.observe_numbers(file, index, &mut range)?;
             }
         }
+
         for cell in self.changes.keys.values().filter_map(|state| state.row.as_ref()?.cells.get(index)) {
             observe_number(cell, self.layout.column_type(index), &mut range);
         }
@@ -397,6 +404,7 @@ impl TableWriter {
             Ok(schema) => schema,
             Err(reason) => return Ok(Err(reason)),
         };
+
         let layout = Arc::new(Layout::new(schema, self.layout.spec.clone())?);
         let replaced = replaced_fields(&self.layout.schema, &layout);
         self.start_files(&layout)?;
@@ -407,6 +415,7 @@ impl TableWriter {
             }
             discard(self.table.io(), &std::mem::take(&mut self.staged));
         }
+
         for (index, field) in &replaced {
             let from = self.layout.column_type(*index);
             let to = layout.column_type(*index);
@@ -416,6 +425,7 @@ impl TableWriter {
                 convert(cell, &field.name, from, to)?;
             }
         }
+
         self.layout = layout;
         self.last_column_id = last_column_id;
         Ok(Ok(()))
@@ -461,14 +471,17 @@ impl TableWriter {
         if self.replacement_keys.is_some() {
             self.settle_repeated_keys()?;
         }
+
         self.staged.extend(self.appended.finish()?);
         let key_fields = self.key_fields();
         if !self.changes.is_reset && !self.changes.keys.is_empty() {
             self.refresh()?;
             self.index.extend(&self.table, &key_fields, self.changes.keys.keys())?;
         }
+
         let has_versions = self.change_state.is_some() || self.state.values.contains_key(CHANGES);
         let file_layout = if has_versions { with_versions(&self.layout)? } else { Arc::clone(&self.layout) };
+
         // From here on the files are never removed, because a commit may have named them.
         let staged = std::mem::take(&mut self.staged);
         let mut outcome = Merged::default();
@@ -482,6 +495,7 @@ impl TableWriter {
             let index = &self.index;
             let target_bytes = self.target_bytes;
             outcome = Merge { projection, changes, key_fields: &key_fields, index, target_bytes }.run()?;
+
             let mut transaction = std::mem::take(&mut outcome.transaction);
             transaction.added.extend(staged.iter().cloned());
             files = transaction.added.iter().filter(|file| file.content == Content::Data).cloned().collect();
@@ -490,6 +504,7 @@ impl TableWriter {
             transaction.state = state;
             Ok(Some(transaction))
         })?;
+
         self.table = committing;
         let snapshot = snapshot.ok_or_else(|| {
             corrupt(self.table.name(), "the catalog accepted a snapshot, but does not list it")
@@ -498,9 +513,11 @@ impl TableWriter {
         (self.changes, self.index, self.change_state, self.properties) = Default::default();
         self.changes_default_spec = false;
         self.replacement_keys = None;
+
         self.required_sequence_number = None;
         self.base_schema = self.layout.schema.clone();
         self.base_last_column_id = self.last_column_id;
+
         let Merged { deleted_rows, rewritten_files, .. } = outcome;
         Ok(Committed {
             sequence_number: snapshot.sequence_number.cast_unsigned(),
@@ -520,6 +537,7 @@ impl TableWriter {
         let is_same_spec =
             metadata.spec(self.layout.spec.spec_id).is_none_or(|spec| *spec == self.layout.spec);
         let is_same_key = metadata.schema().identifier_field_ids == self.base_schema.identifier_field_ids;
+
         if !is_same_spec
             || !is_same_key
             || !(is_unchanged || !is_evolved && is_readable_as(schema, metadata.schema()))
@@ -558,6 +576,7 @@ impl TableWriter {
         {
             return Err(conflict(ROLLED_BACK));
         }
+
         let stored_offsets = state.offsets(OFFSETS_PREFIX)?;
         let end = |offsets: Option<&CommittedOffsets>| offsets.map_or(0, |offsets| offsets.to);
         for (input, new) in offsets {
@@ -572,15 +591,18 @@ impl TableWriter {
             } else if stored != expected {
                 return Err(Error::Fenced(input.clone()));
             }
+
             state.values.insert(format!("{OFFSETS_PREFIX}{input}"), to_json(&new)?);
             state.values.remove(&format!("{LOST_PREFIX}{input}"));
         }
+
         let Some(changes) = &self.change_state else { return Ok(state) };
         let base = self.change_state();
         let stored = state.values.insert(CHANGES.to_owned(), changes.text.clone());
         if stored.as_deref() != base && !stored.is_some_and(|stored| (changes.may_replace)(base, &stored)) {
             return Err(conflict("another writer has applied a truncate or a snapshot"));
         }
+
         let field_ids: Vec<_> = self.key_fields().iter().map(|field| field.id).collect();
         let deleted = self.changes.keys.iter().filter(|(_, state)| state.row.is_none());
         let deleted = deleted.filter_map(|(key, state)| {
@@ -591,6 +613,7 @@ impl TableWriter {
         if !deleted.is_empty() {
             deleted_keys::append(table, &mut files, &deleted, &changes.latest_version)?;
         }
+
         state.values.insert(LATEST_VERSION.to_owned(), changes.latest_version.clone());
         state.values.insert(DELETED_KEYS.to_owned(), to_json(&files)?);
         Ok(state)

@@ -13,6 +13,7 @@ use crate::iceberg_spec::{Error, Result};
 /// types of the schema exactly as given.
 pub(crate) fn write(schema: &Json, metadata: &[(&str, String)], records: Vec<Value>) -> Result<Vec<u8>> {
     const SYNC_MARKER: [u8; 16] = *b"\x89bareplane-avro\n";
+
     let codec = Codec::Deflate(DeflateSettings::default());
     let own_metadata = [("avro.schema", schema.to_string()), ("avro.codec", "deflate".to_owned())];
     let entries = own_metadata.iter().chain(metadata);
@@ -21,6 +22,7 @@ pub(crate) fn write(schema: &Json, metadata: &[(&str, String)], records: Vec<Val
     let mut file = b"Obj\x01".to_vec();
     let header_schema = Schema::map(Schema::Bytes).build();
     GenericDatumWriter::builder(&header_schema).build()?.write_value_ref(&mut file, &Value::Map(header))?;
+
     file.extend(SYNC_MARKER);
     let schema = Schema::parse(schema.clone())?;
     let mut writer = Writer::append_to_with_codec(&schema, file, codec, SYNC_MARKER)?;

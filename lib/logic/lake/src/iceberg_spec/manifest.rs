@@ -176,6 +176,7 @@ pub fn write_manifest(
         ("format-version", "2".to_owned()),
         ("content", if has_deletes { "deletes" } else { "data" }.to_owned()),
     ];
+
     let names: Vec<_> = spec.fields.iter().map(|field| avro_name(&field.name)).collect();
     let partition_fields = spec.fields.iter().zip(&names).zip(partition_types);
     let partition_fields = partition_fields.map(|((field, name), value_type)| {
@@ -188,6 +189,7 @@ pub fn write_manifest(
             Ok((&**name, avro::optional(value)))
         });
         let partition = avro::record(values.collect::<Result<Vec<_>>>()?);
+
         // A new file inherits its sequence numbers from the manifest list.
         let explicit = |number: i64| avro::optional((entry.status != Status::Added).then_some(number));
         Ok(avro::record([
@@ -244,6 +246,7 @@ fn entry_type(partition_type: Json) -> Json {
         optional_field(140, "sort_order_id", "int"),
         optional_field(143, "referenced_data_file", "string"),
     ];
+
     let entry_fields = [
         required_field(0, "status", "int"),
         optional_field(1, "snapshot_id", "long"),
@@ -326,6 +329,7 @@ mod tests {
             spec_id: 3,
             fields: (1000..).zip(["1st", "a b", "é", "t"]).map(field).collect(),
         };
+
         let file = DataFile {
             file_path: "file:///t/a.parquet".to_owned(),
             file_format: "PARQUET".to_owned(),
@@ -341,6 +345,7 @@ mod tests {
             split_offsets: vec![4],
             ..DataFile::default()
         };
+
         let entry = |status, sequence_number| ManifestEntry {
             status,
             snapshot_id: 9,
@@ -355,6 +360,7 @@ mod tests {
             &types,
         )
         .unwrap();
+
         let manifest = ManifestFile { partition_spec_id: 3, sequence_number: 5, ..ManifestFile::default() };
         assert_eq!(
             read_manifest(&content, &manifest).unwrap(),

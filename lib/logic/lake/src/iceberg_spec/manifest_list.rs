@@ -52,6 +52,7 @@ impl ManifestFile {
             file_counts[entry.status as usize] += 1;
             row_counts[entry.status as usize] += entry.file.record_count.cast_signed();
         }
+
         let summarize = |(index, value_type): (usize, &Type)| {
             let values =
                 || entries.iter().map(move |entry| entry.file.partition.get(index).and_then(Option::as_ref));
@@ -62,6 +63,7 @@ impl ManifestFile {
                 upper_bound: values().flatten().max().map(|value| value.to_bytes(value_type)),
             }
         };
+
         let existing = entries.iter().filter(|entry| entry.status == Status::Existing);
         Self {
             manifest_path,
@@ -103,6 +105,7 @@ pub fn read_manifest_list(content: &[u8]) -> Result<Vec<ManifestFile>> {
             }
             row_counts[index] = manifest.or_default(&format!("{name}_rows_count"))?;
         }
+
         let summaries: Vec<Record> = manifest.or_default("partitions")?;
         let read_summary = |mut summary: Record| {
             Ok(FieldSummary {
@@ -112,6 +115,7 @@ pub fn read_manifest_list(content: &[u8]) -> Result<Vec<ManifestFile>> {
                 upper_bound: summary.optional("upper_bound")?,
             })
         };
+
         Ok(ManifestFile {
             manifest_path: manifest.required("manifest_path")?,
             manifest_length: manifest.required("manifest_length")?,
@@ -168,6 +172,7 @@ pub fn write_manifest_list(
         optional_field(507, "partitions", list_type(508, record_type("r508", summary_fields))),
         optional_field(519, "key_metadata", "bytes"),
     ];
+
     let metadata = [
         ("snapshot-id", snapshot.snapshot_id.to_string()),
         ("parent-snapshot-id", snapshot.parent_snapshot_id.map_or("null".to_owned(), |id| id.to_string())),
@@ -190,6 +195,7 @@ fn manifest_value(manifest: &ManifestFile) -> Value {
             ("upper_bound", avro::optional(summary.upper_bound.clone())),
         ])
     });
+
     let [existing_files, added_files, deleted_files] = manifest.file_counts.unwrap_or_default();
     let [existing_rows, added_rows, deleted_rows] = manifest.row_counts;
     avro::record([

@@ -103,6 +103,7 @@ fn complete_version_1(json: &mut Value) {
         json["schema"]["schema-id"] = schema_id.into();
         (json["schemas"], json["current-schema-id"]) = (json!([json["schema"]]), schema_id.into());
     }
+
     if json["partition-specs"].is_null() {
         let mut fields = json["partition-spec"].as_array().cloned().unwrap_or_default();
         for (field, id) in fields.iter_mut().filter_map(Value::as_object_mut).zip(1000..) {
@@ -151,9 +152,11 @@ impl TableMetadata {
         if json["format-version"] == 1 {
             complete_version_1(&mut json);
         }
+
         let mut metadata: Self = serde_json::from_value(json)?;
         // Java writes -1 for a table without snapshots.
         metadata.current_snapshot_id.take_if(|id| *id == -1);
+
         let is_complete =
             metadata.schemas.iter().any(|schema| schema.schema_id == metadata.current_schema_id)
                 && metadata.spec(metadata.default_spec_id).is_some()
@@ -165,6 +168,7 @@ impl TableMetadata {
             let main = SnapshotRef { snapshot_id, kind: "branch".to_owned(), ..SnapshotRef::default() };
             metadata.refs.entry(MAIN_BRANCH.to_owned()).or_insert(main);
         }
+
         Ok(metadata)
     }
 

@@ -41,6 +41,7 @@ impl PartitionField {
     /// Fails if the source column is missing, or the transform is unknown or does not apply to its type.
     pub fn result_type(&self, schema: &Schema) -> Result<Type> {
         use Type::{Date, Decimal, Int, Long, Timestamp, Timestamptz};
+
         let Some(source) = schema.path_to(self.source_id).and_then(|mut path| path.pop()) else {
             return Err(Error(format!("the partition field {} has no source column", self.name)));
         };
@@ -104,6 +105,7 @@ impl Transform {
             Type::Date => value,
             _ => value.div_euclid(24 * MICROS_PER_HOUR),
         };
+
         match (self, value) {
             (Self::Identity, value) => Some(value),
             (Self::Bucket(count), value) => {
@@ -150,6 +152,7 @@ fn murmur3(bytes: &[u8]) -> u32 {
             .wrapping_mul(5)
             .wrapping_add(0xe654_6b64)
     });
+
     hash ^= scramble(tail.iter().rev().fold(0, |block, byte| (block << 8) | u32::from(*byte)));
     hash ^= u32::try_from(bytes.len()).unwrap_or(u32::MAX);
     hash = (hash ^ (hash >> 16)).wrapping_mul(0x85eb_ca6b);
@@ -204,6 +207,7 @@ mod tests {
         ] {
             assert_eq!(murmur3(&value.to_bytes(&Type::Long)).cast_signed(), hash, "{value:?}");
         }
+
         let uuid = Literal::Text("f79c3e09-677c-4bbd-a479-3f349cb785e7".to_owned());
         assert_eq!(
             Transform::Bucket(1000).apply(uuid, &Type::Uuid),
@@ -219,6 +223,7 @@ mod tests {
             let value = Transform::from(transform.to_owned()).apply(Literal::Long(-1), &Type::Timestamptz);
             assert_eq!(value, Some(Literal::Long(expected)), "{transform}");
         }
+
         // 2017-11-16
         assert_eq!(
             Transform::Month.apply(Literal::Long(17_486), &Type::Date),

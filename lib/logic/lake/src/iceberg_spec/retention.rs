@@ -36,6 +36,7 @@ impl TableMetadata {
             self.snapshots.iter().map(|snapshot| (snapshot.snapshot_id, snapshot)).collect();
         let age_ms = |id: &i64| now_ms.saturating_sub(snapshots[id].timestamp_ms);
         let mut expiry = Expiry::default();
+
         let mut retained = HashSet::new();
         let mut reachable = HashSet::new();
         for (name, reference) in
@@ -46,10 +47,12 @@ impl TableMetadata {
                 expiry.ref_names.push(name.clone());
                 continue;
             }
+
             retained.insert(reference.snapshot_id);
             if reference.kind != "branch" {
                 continue;
             }
+
             let parent = |id: &i64| snapshots[id].parent_snapshot_id.filter(|id| snapshots.contains_key(id));
             let ancestors =
                 || std::iter::successors(Some(reference.snapshot_id), parent).take(snapshots.len());
@@ -60,6 +63,7 @@ impl TableMetadata {
             retained.extend(ancestors().enumerate().take_while(is_kept).map(|(_, id)| id));
             reachable.extend(ancestors());
         }
+
         // A young snapshot outside every branch may be staged for publishing, so Java keeps it too.
         let is_expired =
             |id: &i64| !retained.contains(id) && (reachable.contains(id) || age_ms(id) > max_age_ms);
@@ -107,9 +111,11 @@ mod tests {
             max_ref_age_ms,
             ..SnapshotRef::default()
         };
+
         table.refs.extend([("audit".to_owned(), tag(2, None)), ("brief".to_owned(), tag(1, Some(5)))]);
         let expiry = table.expiry(Some(0), 1000);
         assert_eq!((&*expiry.snapshot_ids, &*expiry.ref_names), (&[1, 3][..], &["brief".to_owned()][..]));
+
         let table = table.updated(&expiry.updates(), "previous", 1000);
         let logged: Vec<_> =
             table.snapshot_log.iter().map(|entry| entry["snapshot-id"].as_i64().unwrap()).collect();

@@ -288,6 +288,7 @@ mod tests {
                 "value": {"type": "struct", "fields": [{"id": 7, "name": "d", "required": true, "type": "variant"}]},
             }},
         ]});
+
         let schema: Schema = serde_json::from_value(json.clone()).unwrap();
         assert_eq!(schema.fields[0].field_type, Type::Decimal { precision: 9, scale: 2 });
         assert_eq!(schema.fields[1].field_type.to_string(), "list");

@@ -126,6 +126,7 @@ impl TableMetadata {
         let is_removed =
             |entry: &Value| entry["snapshot-id"].as_i64().is_some_and(|id| snapshot_ids.contains(&id));
         self.snapshots.retain(|snapshot| !snapshot_ids.contains(&snapshot.snapshot_id));
+
         // A log with a gap would answer a query for a point in time with the wrong snapshot.
         if let Some(last_removed) = self.snapshot_log.iter().rposition(is_removed) {
             self.snapshot_log.drain(..=last_removed);

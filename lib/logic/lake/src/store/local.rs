@@ -51,6 +51,7 @@ impl LocalStore {
         let path = self.path(name);
         let directory = path.parent().unwrap_or(Path::new("."));
         create_dir_durably(directory)?;
+
         let temp_path = unique_temp_path(directory);
         let write_result = fs::File::create_new(&temp_path).and_then(|mut file| {
             file.write_all(content)?;
@@ -63,6 +64,7 @@ impl LocalStore {
                 Err(error) => Err(io_error(&path)(error)),
             }
         });
+
         let _ = fs::remove_file(&temp_path);
         if matches!(outcome, Ok(CreateOutcome::Created)) {
             files::sync_directory(&path)?;
@@ -102,6 +104,7 @@ impl LocalStore {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => return Err(io_error(&path)(error)),
         };
+
         let mut names = Vec::new();
         for entry in entries {
             names.push(entry.map_err(io_error(&path))?.file_name().to_string_lossy().into_owned());
@@ -131,6 +134,7 @@ impl LocalStore {
                 }
             }
         }
+
         Ok(files)
     }
 

@@ -30,6 +30,7 @@ pub(super) fn check(
     let zones = inbound_zones(machine, requirements, report)?;
     let mut desired_elements: ElementsByZone =
         zones.iter().map(|zone| (zone.clone(), elements.clone())).collect();
+
     // The trusted zone accepts traffic from pods, and forwards it to other pods.
     let sources = pod_cidrs.iter().map(|cidr| format!("<source address=\"{cidr}\"/>"));
     desired_elements.entry("trusted".to_owned()).or_default().extend(sources);
@@ -37,6 +38,7 @@ pub(super) fn check(
     for zone in managed_elements.keys() {
         desired_elements.entry(zone.clone()).or_default();
     }
+
     let mut is_up_to_date = true;
     for (zone, elements) in &desired_elements {
         is_up_to_date &= reconcile_zone(
@@ -47,6 +49,7 @@ pub(super) fn check(
             report,
         )?;
     }
+
     let lines = managed_elements
         .iter()
         .flat_map(|(zone, elements)| elements.iter().map(move |element| format!("{zone} {element}\n")));
@@ -58,6 +61,7 @@ pub(super) fn check(
             0o644,
         ));
     }
+
     let file = zones.last().map_or_default(|zone| zone_file(zone));
     super::report_open_ports(
         report,
@@ -101,6 +105,7 @@ fn inbound_zones(
                 requirements.platform.network.node_cidrs.iter().any(|nodes| cidr.overlaps(nodes))
             })
         };
+
         // A zone that accepts everything needs no open ports.
         if zone_xml.contains("target=\"ACCEPT\"") {
             continue;
@@ -113,6 +118,7 @@ fn inbound_zones(
             report.warn("firewall-zone", message).fix("if so, open the same ports there");
         }
     }
+
     let zone = interface_zone(machine, requirements)?;
     if !zones.contains(&zone) {
         zones.push(zone);
@@ -146,6 +152,7 @@ fn interface_zone(machine: &Machine, requirements: &Requirements) -> Result<Stri
             return Ok(name);
         }
     }
+
     let firewalld_conf = machine.read_text(CONFIG_PATH)?.unwrap_or_default();
     let zone = firewalld_conf.lines().filter_map(|line| line.trim().strip_prefix("DefaultZone=")).next_back();
     Ok(zone.map_or("public", str::trim).to_owned())
@@ -159,6 +166,7 @@ fn network_manager_zone(machine: &Machine, interface: &str) -> Result<Option<Str
         "/run/NetworkManager/system-connections",
         "/usr/lib/NetworkManager/system-connections",
     ];
+
     let setting_value = |text: &str, name: &str| {
         let lines = text.lines().filter_map(|line| line.trim().split_once('='));
         let mut values = lines
@@ -177,6 +185,7 @@ fn network_manager_zone(machine: &Machine, interface: &str) -> Result<Option<Str
             }
         }
     }
+
     let ifcfg_text =
         machine.read_text(&format!("/etc/sysconfig/network-scripts/ifcfg-{interface}"))?.unwrap_or_default();
     Ok(setting_value(&ifcfg_text, "ZONE"))
@@ -199,12 +208,14 @@ fn reconcile_zone(
             .unwrap_or_else(|| EMPTY_ZONE.to_owned()),
     };
     let mut edited_xml = current_xml.clone();
+
     for element in managed.iter().filter(|element| !elements.contains(element)) {
         if let Some(range) = find_element(&edited_xml, element) {
             let start = edited_xml[..range.start].trim_end().len();
             edited_xml.replace_range(start..range.end, "");
         }
     }
+
     managed.retain(|element| elements.contains(element));
     for element in elements {
         if has_element(&edited_xml, element) {
@@ -219,9 +230,11 @@ fn reconcile_zone(
             managed.push(element.clone());
         }
     }
+
     if edited_xml == current_xml {
         return Ok(true);
     }
+
     let desired_file = if machine.exists(&path) {
         machine.with_content(&path, edited_xml)
     } else {
@@ -278,6 +291,7 @@ fn rule_elements(rule: &Rule) -> Vec<String> {
     if rule.source_cidrs.is_empty() {
         return vec![element];
     }
+
     let rich_rule = |cidr: &Cidr| {
         let family = if cidr.family() == Family::V4 { "ipv4" } else { "ipv6" };
         format!("<rule family=\"{family}\"><source address=\"{cidr}\"/>{element}<accept/></rule>")
@@ -302,6 +316,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
+
         let platform_yaml = EXAMPLE_PLATFORM.replace("{name: w1,", "{name: w1, interface: ens3,");
         let platform = platform::parse(&platform_yaml).unwrap();
         let requirements = Requirements {

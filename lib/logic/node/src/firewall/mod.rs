@@ -37,6 +37,7 @@ pub(crate) fn check(
     if requirements.options.disable_firewall {
         return disable(&firewall, machine, report);
     }
+
     let rules = ports::required_rules(requirements);
     let pod_cidrs = if requirements.is_node() { ports::pod_cidrs(requirements.platform) } else { Vec::new() };
     match firewall {
@@ -69,6 +70,7 @@ fn detect_firewall(machine: &Machine, requirements: &Requirements) -> Result<Act
     if ufw::is_enabled(machine)? {
         return Ok(ActiveFirewall::Ufw);
     }
+
     if machine.is_enabled("nftables.service")
         && let Some(ruleset) = nft::Ruleset::read(machine)?
         // The managed file must be updated even then: if it names chains that were removed, the whole ruleset
@@ -77,6 +79,7 @@ fn detect_firewall(machine: &Machine, requirements: &Requirements) -> Result<Act
     {
         return Ok(ActiveFirewall::Nftables(ruleset));
     }
+
     Ok(match IPTABLES_SERVICES.into_iter().find(|unit| machine.is_enabled(unit)) {
         Some(unit) => ActiveFirewall::Iptables(unit),
         None => ActiveFirewall::Inactive,
@@ -106,8 +109,10 @@ fn disable(firewall: &ActiveFirewall, machine: &Machine, report: &mut Inspection
         ActiveFirewall::Nftables(_) => "nftables.service",
         ActiveFirewall::Iptables(unit) => unit,
     };
+
     report.fail_fixable("firewall", "disabled by request").current(unit).want("masked");
     report.desired_entries.push(mask_unit(unit));
+
     // Stopping nftables.service would flush the rules of kube-proxy and Calico, so its own rules stay until
     // the next boot.
     if *firewall_name(firewall) == *"firewalld" && is_service_running(machine, unit) {

@@ -45,6 +45,7 @@ impl Ruleset {
             let script = Script::parse(file_texts.iter().map(String::as_str));
             return Ok(Some(Self { main_path: main_path.to_owned(), main_text, script }));
         }
+
         Ok(None)
     }
 
@@ -109,6 +110,7 @@ pub(super) fn check(
             settings.push(DesiredEntry::setting(format!("nft {table}"), Some(&state)));
         }
     }
+
     if !is_written && machine.is_running() {
         let full_script =
             if is_included { ruleset.main_text.clone() } else { with_include(&ruleset.main_text) };
@@ -118,6 +120,7 @@ pub(super) fn check(
             return Ok(());
         }
     }
+
     super::report_open_ports(report, is_written && is_loaded, "nftables", MANAGED_FILE, rules);
     // Write the managed file before the include line, so that a boot in between still loads the old rules.
     report.desired_entries.push(DesiredEntry::file(MANAGED_FILE, managed_text, 0o644));
@@ -126,6 +129,7 @@ pub(super) fn check(
             .desired_entries
             .push(machine.with_content(&ruleset.main_path, with_include(&ruleset.main_text)));
     }
+
     report.desired_entries.extend(settings);
     Ok(())
 }
@@ -148,12 +152,14 @@ fn render_managed_file(ruleset: &Ruleset, rules: &[Rule], pod_cidrs: &[Cidr]) ->
             body += &format!("table {family} {table} {{\n\tchain {CHAIN_PREFIX}{hook} {{\n{lines}\t}}\n}}\n");
         }
     }
+
     let version = files::sha256_hex(body.as_bytes())[..12].to_owned();
     for (family, table, chain, hook) in ruleset.blocking_chains() {
         body += &format!(
             "insert rule {family} {table} {chain} jump {CHAIN_PREFIX}{hook} comment \"{JUMP_COMMENT_PREFIX}{version}\"\n"
         );
     }
+
     let head = "# By node-prep: what Kubernetes needs to come in. Loaded behind the administrator's rules.\n";
     (format!("{head}{body}"), version)
 }
@@ -173,6 +179,7 @@ pub(super) fn accept_rules(rule: &Rule, family: &str) -> Vec<String> {
     if rule.source_cidrs.is_empty() {
         return vec![line("")];
     }
+
     let ip_versions = [("ip", Family::V4), ("ip6", Family::V6)].into_iter();
     let ip_versions = ip_versions.filter(|(name, _)| family == "inet" || family == *name);
     ip_versions
@@ -267,6 +274,7 @@ fn parse_jumps(listing: &str) -> Vec<Jump> {
             jumps.push(Jump { chain: chain.clone(), handle, version });
         }
     }
+
     jumps
 }
 
@@ -289,13 +297,16 @@ pub(crate) fn write_setting(machine: &Machine, table: &str, value: Option<&str>)
         let chain = format!("{table} {CHAIN_PREFIX}{hook}");
         script += &format!("add chain {chain}\nflush chain {chain}\ndelete chain {chain}\n");
     }
+
     if value.is_some() {
         script += &table_section(&machine.read_text(MANAGED_FILE)?.unwrap_or_default(), table);
     }
+
     let output = run_nft(&["-f", "-"], &script)?;
     if output.exit.success() {
         return Ok(());
     }
+
     let stderr = String::from_utf8_lossy(&output.stderr);
     Err(Error::Command(format!("nft: {}", stderr.lines().next().unwrap_or("no reason given"))))
 }
@@ -336,6 +347,7 @@ mod tests {
             Rule { name: "ssh", protocol: Protocol::Tcp, ports: Some((22, 22)), source_cidrs: Vec::new() };
         let (managed_text, version) = render_managed_file(&ruleset, &[ssh], &[]);
         assert_eq!(managed_tables(&ruleset), ["inet filter", "ip filter2"]);
+
         assert_eq!(
             table_section(&managed_text, "ip filter2"),
             format!(
@@ -355,10 +367,12 @@ mod tests {
             source_cidrs: sources,
         };
         assert_eq!(accept_rules(&rule, "inet").len(), 2);
+
         assert_eq!(
             accept_rules(&rule, "ip6"),
             ["\t\tip6 saddr { fd00::/8 } tcp dport 10250 accept comment \"kubelet\"\n"]
         );
+
         let vrrp = Rule {
             name: "VRRP",
             protocol: Protocol::Other(112, "vrrp"),

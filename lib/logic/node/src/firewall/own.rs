@@ -43,6 +43,7 @@ impl HostFirewall {
         let dhcp =
             |port| Rule::new("DHCP client", PortRange { is_udp: true, ..PortRange::tcp(port) }, Vec::new());
         rules.extend([68, 546].map(dhcp));
+
         let cluster = &platform.cluster;
         if requirements.is_node() && cluster.cni.is_none() && cluster.other_cni.is_none() {
             // The user installs a pod network, whose ports and protocols are unknown.
@@ -52,6 +53,7 @@ impl HostFirewall {
             let protocol = Protocol::Other(4, "ipencap");
             rules.push(Rule { name: "pod network", protocol, ports: None, source_cidrs: nodes() });
         }
+
         let mut firewall = Self { rules, ..Self::default() };
         let listeners = || platform.load_balancing.iter().flat_map(|balancing| &balancing.listeners);
         if requirements.is_node() {
@@ -63,11 +65,13 @@ impl HostFirewall {
             let mut limit = |name, ports, allowed: &[Cidr]| {
                 firewall.limited_node_ports.push(Rule::new(name, ports, [&own[..], allowed].concat()));
             };
+
             let is_limited =
                 |port| listeners().all(|other| other.node_port != port || !other.allow.is_empty());
             for listener in listeners().filter(|listener| is_limited(listener.node_port)) {
                 limit("listener", PortRange::tcp(listener.node_port), &listener.allow);
             }
+
             let range = platform.node_port_range();
             let ports = platform.open_ports().iter().map(|open| open.port);
             for ports in ports.filter(|ports| range.contains(&ports.first) && range.contains(&ports.last)) {
@@ -75,6 +79,7 @@ impl HostFirewall {
                     limit("open", ports, &allowed);
                 }
             }
+
             let services = network.service_cidr.into_iter().chain(network.service_cidr6);
             firewall.service_addresses.extend(services.map(|cidr| cidr.to_string()));
             let pool = platform.built_in_addon("metallb").map_or_default(|addon| addon.value("addresses"));
@@ -89,6 +94,7 @@ impl HostFirewall {
                 .untracked_ports
                 .extend(ports.flatten().chain([platform.balanced_port(), platform.network.api_port]));
         }
+
         Some(firewall)
     }
 
@@ -110,13 +116,16 @@ impl HostFirewall {
         let accepting =
             |rules: &[Rule]| rules.iter().flat_map(|rule| accept_rules(rule, "inet")).collect::<String>();
         let mut input = BASE_RULES.to_owned() + &accepting(&self.rules);
+
         // With IPVS, the addresses of Services are the host's own.
         for addresses in &self.service_addresses {
             let protocol = if addresses.contains(':') { "ip6" } else { "ip" };
             input += &format!("\t\t{protocol} daddr {addresses} accept comment \"Services\"\n");
         }
+
         let mut chains =
             format!("\tchain input {{\n\t\ttype filter hook input priority 10; policy drop;\n{input}\t}}\n");
+
         // kube-proxy translates a node port at priority -100, and the packet then passes no input chain.
         let dropping = |rule: &Rule| {
             Some(format!("\t\t{} dport {} drop\n", rule.protocol.name(), rule.port_range("-")?))
@@ -128,6 +137,7 @@ impl HostFirewall {
                 accepting(&self.limited_node_ports),
             );
         }
+
         let ports = self.untracked_ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
         if !ports.is_empty() {
             for hook in ["prerouting", "output"] {
@@ -139,6 +149,7 @@ impl HostFirewall {
                 );
             }
         }
+
         format!(
             "# Managed by Bareplane: see firewall in bareplane-platform(5).\n{}table inet bareplane_host {{\n{chains}}}\n",
             Self::REMOVAL

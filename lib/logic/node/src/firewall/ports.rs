@@ -57,6 +57,7 @@ impl Rule {
         else {
             return;
         };
+
         self.source_cidrs = allowed;
         if self.name != "ssh" {
             self.source_cidrs.extend(platform.network.node_cidrs.iter().copied().chain(pod_cidrs(platform)));
@@ -87,6 +88,7 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
     let Requirements { platform, host, .. } = requirements;
     let any_source = Vec::new;
     let node_cidrs = || platform.network.node_cidrs.clone();
+
     // Some pods connect to nodes directly, with their own address unless it is masqueraded.
     let cluster_cidrs = || [node_cidrs(), pod_cidrs(platform)].concat();
     let single_port = |name, proto, port, from| Rule {
@@ -96,6 +98,7 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
         source_cidrs: from,
     };
     let mut rules = vec![single_port("ssh", Protocol::Tcp, host.ssh.port, any_source())];
+
     if host.has_role(Role::ControlPlane) {
         let has_balancers = platform.balancers().next().is_some();
         let sources = if has_balancers { cluster_cidrs() } else { any_source() };
@@ -103,6 +106,7 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
         rules.push(single_port("controller manager", Protocol::Tcp, 10257, cluster_cidrs()));
         rules.push(single_port("scheduler", Protocol::Tcp, 10259, cluster_cidrs()));
     }
+
     if host.has_role(Role::Etcd) {
         let is_etcd_client_or_peer =
             |host: &&Host| host.has_role(Role::Etcd) || host.has_role(Role::ControlPlane);
@@ -114,11 +118,13 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
             source_cidrs: sources,
         });
     }
+
     if requirements.is_node() {
         rules.push(single_port("kubelet", Protocol::Tcp, 10250, cluster_cidrs()));
         if platform.cluster.kube_proxy {
             rules.push(single_port("kube-proxy", Protocol::Tcp, 10256, cluster_cidrs()));
         }
+
         // The node ports of the balancers' listeners are in this range: the document is checked for that.
         let range = platform.node_port_range();
         let ports = Some((*range.start(), *range.end()));
@@ -128,33 +134,39 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
         for port in platform.cluster.other_cni.iter().flat_map(|cni| &cni.ports) {
             rules.push(Rule::new("pod network", *port, node_cidrs()));
         }
+
         if platform.built_in_addon("metallb").is_some() {
             let speakers = |protocol| single_port("MetalLB", protocol, MEMBERLIST_PORT, node_cidrs());
             rules.extend([Protocol::Tcp, Protocol::Udp].map(speakers));
         }
     }
+
     if host.has_role(Role::Lb) {
         rules.push(single_port("balanced API", Protocol::Tcp, platform.balanced_port(), any_source()));
         let listeners = platform.load_balancing.iter().flat_map(|balancing| &balancing.listeners);
         rules.extend(
             listeners.map(|listener| single_port("listener", Protocol::Tcp, listener.port, any_source())),
         );
+
         let mut peers = host_cidrs(platform.balancers().filter(|peer| peer.name != host.name));
         // VRRP over IPv6 is sent from link-local addresses (RFC 9568, section 5.1.2.1).
         if peers.iter().any(|peer| peer.family() == Family::V6) {
             peers.retain(|peer| peer.family() == Family::V4);
             peers.extend("fe80::/10".parse::<Cidr>().ok());
         }
+
         // A single balancer has no peer, and a rule without sources would allow any.
         if !peers.is_empty() {
             let protocol = Protocol::Other(112, "vrrp");
             rules.push(Rule { name: "VRRP", protocol, ports: None, source_cidrs: peers });
         }
     }
+
     if host.has_role(Role::Monitor) {
         rules.push(single_port("Zabbix server", Protocol::Tcp, monitor::TRAPPER_PORT, node_cidrs()));
         rules.push(single_port("Zabbix web interface", Protocol::Tcp, monitor::WEB_PORT, any_source()));
     }
+
     // The agent itself accepts only its server, whose address the document may lack.
     if platform.monitoring.is_some() {
         rules.push(single_port("Zabbix agent", Protocol::Tcp, ZABBIX_AGENT_PORT, any_source()));
@@ -162,6 +174,7 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
     for rule in &mut rules {
         rule.limit(platform);
     }
+
     rules.extend(platform.open_ports().iter().map(|open| Rule::new("open", open.port, open.allow.clone())));
     rules
 }
@@ -173,6 +186,7 @@ fn calico_rules(platform: &Platform) -> Vec<Rule> {
     let mut sources = platform.network.node_cidrs.clone();
     let others = detected.filter_map(|cidr| cidr.parse().ok());
     sources.extend(others.filter(|cidr| !platform.network.node_cidrs.contains(cidr)));
+
     let node_cidrs = || sources.clone();
     let single_port = |name, proto, port| Rule {
         name,
@@ -180,6 +194,7 @@ fn calico_rules(platform: &Platform) -> Vec<Rule> {
         ports: Some((port, port)),
         source_cidrs: node_cidrs(),
     };
+
     // Calico's manifest starts BIRD with every encapsulation, and a node is ready only when its BGP sessions
     // are established.
     let mut rules =
@@ -199,6 +214,7 @@ fn calico_rules(platform: &Platform) -> Vec<Rule> {
             rules.push(single_port("Calico VXLAN", Protocol::Udp, 4789));
         }
     }
+
     if cni.wireguard {
         let ports = Some((51820, 51821));
         rules.push(Rule {
@@ -271,6 +287,7 @@ hosts:
   - {name: cp1, roles: [control-plane, etcd], ip: 10.77.0.21}
   - {name: w1, roles: [worker], ip: 10.77.0.31}
 ";
+
         let is_open = |host, port| {
             let mut ranges = rules_for(host, platform_yaml).into_iter().filter_map(|(_, ports, _)| ports);
             ranges.any(|(first, last)| (first..=last).contains(&port))

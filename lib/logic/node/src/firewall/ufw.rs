@@ -62,6 +62,7 @@ pub(super) fn check(
         is_up_to_date &= edited_rules == rules_text;
         report.desired_entries.push(machine.with_content(file, edited_rules));
     }
+
     super::report_open_ports(report, is_up_to_date, "ufw", "/etc/ufw/before.rules", rules);
     Ok(())
 }
@@ -81,10 +82,12 @@ fn render_block(rules: &[Rule], pod_cidrs: &[Cidr], chain: &str, family: Family)
         if rule.source_cidrs.is_empty() {
             push_rule(String::new());
         }
+
         for source in &sources {
             push_rule(format!(" -s {source}"));
         }
     }
+
     for cidr in pod_cidrs.iter().filter(|cidr| cidr.family() == family) {
         block_text +=
             &format!("-A {chain}-forward -s {cidr} -j ACCEPT\n-A {chain}-forward -d {cidr} -j ACCEPT\n");
@@ -101,6 +104,7 @@ fn with_block(text: &str, block: &str) -> Option<String> {
         }
         _ => text.to_owned(),
     };
+
     let mut offset = 0;
     let mut is_in_filter = false;
     for line in without_block.split_inclusive('\n') {
@@ -113,6 +117,7 @@ fn with_block(text: &str, block: &str) -> Option<String> {
         }
         offset += line.len();
     }
+
     None
 }
 

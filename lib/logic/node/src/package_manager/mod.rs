@@ -241,6 +241,7 @@ impl PackageManager {
         if packages.is_empty() {
             return Ok(());
         }
+
         let containerd = packages.iter().find(|package| package.is_containerd());
         // A hold also keeps Docker's package from replacing the distribution's.
         if let Some(new) = containerd {
@@ -248,6 +249,7 @@ impl PackageManager {
             replaced.retain(|name| CONTAINERD_PACKAGES.contains(&name.as_str()) && *name != new.name);
             self.release(&replaced)?;
         }
+
         let mut args = vec!["install", "-y"];
         if self.is_apt {
             args.extend(
@@ -263,9 +265,11 @@ impl PackageManager {
             // containerd.io replaces the distribution's runc.
             args.extend(containerd.map(|_| "--allowerasing"));
         }
+
         args.extend(options);
         let specs: Vec<_> = packages.iter().map(|package| package.spec.as_str()).collect();
         let mut command = self.command(self.program(), &args, &specs)?;
+
         // needrestart would restart the kubelet and containerd on a node that is not drained.
         check(self.program(), self.wait_and_run(command.env("NEEDRESTART_SUSPEND", "1"), true)?).map(drop)
     }
@@ -372,6 +376,7 @@ fn check(program: &str, output: RunOutput) -> Result<RunOutput> {
         ProcessExit::Signal(signal) => format!("ended by signal {signal}"),
         ProcessExit::TimedOut => "the time limit is reached".to_owned(),
     };
+
     let code = if stderr.contains("No space left") { DISK_FULL } else { "failed" };
     let error = FailureReason::unavailable(code, format!("{program}: {cause}"));
     Err(match output::hint(&stderr) {

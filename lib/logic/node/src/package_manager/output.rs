@@ -139,11 +139,13 @@ pub(super) fn hint(stderr: &str) -> Option<&'static str> {
     if is_locked(stderr) {
         return Some("another package manager still runs; try again when it has finished");
     }
+
     let unknown =
         ["Unable to locate package", "no installation candidate", "was not found", "Unable to find a match"];
     if !unknown.iter().any(|message| stderr.contains(message)) {
         return None;
     }
+
     Some(
         "check that the host's repositories have this version; `apt-get update` or `dnf makecache` fetches their lists",
     )
@@ -164,6 +166,7 @@ pub fn cause(stdout: &str, stderr: &str) -> Option<String> {
                 .iter()
                 .any(|it| line.starts_with(it))
     });
+
     // apt explains in a warning why a repository counts as unsigned. Other warnings are about other things.
     let is_explanation = |line: &str| {
         let is_rejected = |url: &str| errors.clone().any(|error| error.contains(&format!("'{url} ")));

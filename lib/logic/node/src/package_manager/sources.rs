@@ -23,6 +23,7 @@ fn read_files(root: &Path) -> Vec<(PathBuf, String)> {
     let directories = ["etc/apt", "etc/apt/sources.list.d", "etc/yum.repos.d"];
     let entries = directories.into_iter().filter_map(|directory| fs::read_dir(root.join(directory)).ok());
     let paths = entries.flatten().flatten().map(|entry| entry.path());
+
     paths
         .filter(|path| {
             path.extension().is_some_and(|it| ["list", "sources", "repo"].iter().any(|name| it == *name))
@@ -77,6 +78,7 @@ pub(super) fn stage(directory: &Path, is_apt: bool) -> io::Result<Vec<String>> {
     for name in ["etc/apt/sources.list.d", "etc/yum.repos.d", "lists/partial", "cache"] {
         fs::create_dir_all(directory.join(name))?;
     }
+
     if !is_apt {
         let caches = ["cachedir", "logdir", "persistdir"].map(|name| format!("--setopt={name}={root}/cache"));
         let others = [
@@ -85,11 +87,13 @@ pub(super) fn stage(directory: &Path, is_apt: bool) -> io::Result<Vec<String>> {
         ];
         return Ok(caches.into_iter().chain(others).collect());
     }
+
     // The hooks of an update write below /var.
     let hooks = ["Pre-Invoke", "Post-Invoke", "Post-Invoke-Success"]
         .map(|name| format!("#clear APT::Update::{name};\n"));
     let proxy = fs::read_to_string(directory.join(&APT_PROXY_FILE[1..])).unwrap_or_default();
     fs::write(directory.join("apt.conf"), hooks.concat() + &proxy)?;
+
     let options = "-c@/apt.conf -oDir::Etc::sourcelist=@/etc/apt/sources.list -oDir::Etc::sourceparts=@/etc/apt/sources.list.d \
         -oDir::State::lists=@/lists -oDir::Cache=@/cache -oDir::Cache::pkgcache= -oDir::Cache::srcpkgcache= \
         -oAcquire::Languages=none -oAcquire::GzipIndexes=true -oAcquire::Retries=0 -oAcquire::http::Timeout=20";

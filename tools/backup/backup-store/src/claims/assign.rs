@@ -51,6 +51,7 @@ fn assign_node(api: &Api, survey: &Survey, claim: &Claim) -> Result<()> {
     if wanted == current {
         return Ok(());
     }
+
     api.patch(&claim.name().path(), &json!({"metadata": {"annotations": {BACKUP_NODE: wanted}}}))
 }
 

@@ -105,6 +105,7 @@ pub(crate) fn run_like(pod: &mut Value, template: &Value, source: &ClaimName, st
         .ok_or_else(|| Error::invalid(&context, format!("it has no container {}", hooks.container)))?;
     let mut mounts: Vec<Value> = items(&original["volumeMounts"]).cloned().collect();
     mounts.retain(|mount| volumes.iter().any(|volume| volume["name"] == mount["name"]));
+
     for mount in mounts.iter_mut().filter(|mount| mount["name"] == restored_volume) {
         let key = if mount.get("subPathExpr").is_some() { "subPathExpr" } else { "subPath" };
         let path = format!("{WORK_DIR}/{staging}/{}", mount[key].as_str().unwrap_or_default());
@@ -175,6 +176,7 @@ mod tests {
                 ],
             },
         });
+
         let source: ClaimName = "shop/data-db-0".parse().unwrap();
         let mut pod = sleeper("helper", Helper::Restore, &source.sibling("new"), "busybox");
 

@@ -147,6 +147,7 @@ pub(crate) fn hold(api: &Api, claims: &[ClaimName], phase: HoldPhase, image: &st
             has_service: false,
             rebind: None,
         };
+
         api.create(POLICIES, &new.policy(claim))?;
 
         let binding = json!({
@@ -236,6 +237,7 @@ pub(crate) fn release(api: &Api, claims: &[ClaimName], image: &str) -> Result<Ve
             services.push(claim.clone());
         }
     }
+
     Ok(services)
 }
 

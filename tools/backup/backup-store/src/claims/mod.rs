@@ -99,6 +99,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         Step::Release => return release(&api, &args.claims, &image, out),
         Step::Cancel => cancel(&api, &args.claims, &image)?,
     }
+
     Ok(Answer::Yes)
 }
 
@@ -143,5 +144,6 @@ fn cancel(api: &Api, claims: &[ClaimName], image: &str) -> Result<()> {
             intact.push(claim.clone());
         }
     }
+
     hold::release(api, &intact, image).map(drop)
 }

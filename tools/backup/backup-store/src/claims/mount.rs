@@ -55,6 +55,7 @@ impl Restore {
             None => self.pod_of_source(api)?,
         };
         helper_pod::create(api, &self.target, &self.pod(api, template.as_ref(), image)?)?;
+
         let node = self.wait_for_pod(api)?;
 
         // Another API server may have admitted a pod before it had read the policy.
@@ -71,6 +72,7 @@ impl Restore {
     fn pod(&self, api: &Api, template: Option<&Value>, image: &str) -> Result<Value> {
         let name = self.target.derived_name("restore");
         let mut pod = helper_pod::sleeper(&name, Helper::Restore, &self.mounted_claim(), image);
+
         // The container of an interrupted restore may still have the last directory mounted.
         let staging = format!("new-{}", crate::volumes::random_hex(4)?);
         pod["metadata"]["annotations"][STAGING] = staging.as_str().into();
@@ -117,6 +119,7 @@ impl Restore {
                 return Ok(Some(node.metadata.name.clone()));
             }
         }
+
         Ok(None)
     }
 
@@ -174,6 +177,7 @@ impl Restore {
                 hold.rebind = Some(Rebind::new(api, &self.mounted_claim(), &self.target, claim)?);
             }
         }
+
         hold.phase = HoldPhase::Restored;
         hold.save(api, &self.target)
     }

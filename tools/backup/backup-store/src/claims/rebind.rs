@@ -87,10 +87,12 @@ impl Rebind {
         if let Some(other) = api.volume_of(&claim)? {
             set_reclaim_policy(api, &other.metadata.name, "Retain")?;
         }
+
         // Even a pod that has ended keeps its claim from being deleted.
         for pod in api.pods_of(target)? {
             api.delete(&pod.path(), &pod.metadata.uid, None)?;
         }
+
         api.delete(&target.path(), &claim.metadata.uid, None)?;
         if api.find::<Claim>(&target.path())?.is_none() {
             api.create(&target.collection_path(), &self.claim)?;
@@ -111,6 +113,7 @@ impl Rebind {
 
         let reference =
             json!({"namespace": target.namespace, "name": target.name, "uid": null, "resourceVersion": null});
+
         // With this annotation, Kubernetes would take the reservation for its own, and might withdraw it.
         let annotations = json!({"pv.kubernetes.io/bound-by-controller": null});
         let patch = json!({"metadata": {"annotations": annotations}, "spec": {"claimRef": reference}});

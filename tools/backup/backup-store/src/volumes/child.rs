@@ -59,6 +59,7 @@ impl Running {
                 return Err(Error::unavailable(&self.context, reason));
             }
         }
+
         Err(Error::unavailable(&self.context, "its result is lost"))
     }
 

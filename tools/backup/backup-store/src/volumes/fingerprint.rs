@@ -53,6 +53,7 @@ impl Fingerprint {
                 directories.push(directory.join(entry.file_name()));
             }
         }
+
         Ok(())
     }
 

@@ -51,6 +51,7 @@ fn read_listing(repositories: &[Restic], stop: &StopSignal) -> Listing {
             }
         }
     }
+
     listing.backups.sort_by(|one, other| one.created_at.cmp(&other.created_at));
     listing
 }
@@ -95,6 +96,7 @@ pub(crate) fn test(keys: Vec<Access>, scratch: &Path, out: &mut Out) -> cli::Res
         };
         findings.push(TEST_RULE.finding(&backup.claim, status).with_current(text));
     }
+
     out.emit_findings(findings)
 }
 

@@ -93,6 +93,7 @@ impl Vault<'_> {
                 restic.init(&path, abort)?;
             }
         }
+
         Ok(key)
     }
 
@@ -106,6 +107,7 @@ impl Vault<'_> {
         for entry in fs::read_dir(local.path().join("keys")).context(context)? {
             names.push(format!("keys/{}", entry.context(context)?.file_name().display()));
         }
+
         names.push("config".to_owned());
 
         for name in names {
@@ -155,6 +157,7 @@ impl Vault<'_> {
         if lines.is_empty() && !errors.is_empty() {
             return Err(errors.remove(0).1);
         }
+
         files::replace(target, lines.as_bytes(), &Attributes::mode(0o600)).context("saving the keys")?;
         Ok(errors.iter().map(|(repository, error)| super::inspect::unreadable(repository, error)).collect())
     }
@@ -191,6 +194,7 @@ impl Vault<'_> {
                 ("NO_PROXY", self.platform.no_proxy().join(",")),
             ]);
         }
+
         let environment = environment.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         Ok(Access { repository: repository.to_owned(), environment, ca })
     }

@@ -68,6 +68,7 @@ mod tests {
             line("uid/volumes/kubernetes.io~nfs/pv2"),
         ]
         .concat();
+
         let found = |volume| find_mount(&mountinfo, "uid", volume);
 
         assert_eq!(found("pv1"), Some("/srv/kubelet/pods/uid/volumes/kubernetes.io~csi/pv1/mount".into()));

@@ -79,6 +79,7 @@ impl PodBackup<'_> {
                 (Ok(outcome), Ok(())) => ClaimResult { outcome, is_saved: true },
             });
         }
+
         results
     }
 
@@ -145,6 +146,7 @@ impl PodBackup<'_> {
         if source.claim.is_block_device() {
             return Err(Error::invalid("", "a raw block device has no files to back up"));
         }
+
         let location =
             source.location.as_ref().ok_or_else(|| Error::unavailable("", "its volume is not mounted"))?;
         let directory = location.path();

@@ -65,6 +65,7 @@ pub(crate) fn run(vault: &Vault, host: &str, selection: Selection, out: &mut Out
         state.round_started_at = now_s();
         state.save()?;
     }
+
     let round = Round { started_at: state.round_started_at, now: now_s() };
 
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
@@ -130,6 +131,7 @@ impl Run<'_> {
         if self.state.is_unfinished {
             restic.unlock(&abort)?;
         }
+
         self.state.is_unfinished = true;
         self.state.save()?;
 
@@ -187,6 +189,7 @@ impl Run<'_> {
             &mut self.state.report,
             now_s().saturating_sub(REPORTED_INTERVALS * interval.as_secs()),
         );
+
         let saved = self.state.save();
 
         let annotations = json!({REPORT: json!(self.state.report).to_string()});

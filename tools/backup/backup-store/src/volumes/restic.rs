@@ -82,6 +82,7 @@ impl Restic {
         if let Some(file) = &self.ca_file {
             command.arg("--cacert").arg(file.path());
         }
+
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         command
     }
@@ -140,6 +141,7 @@ impl Restic {
             Some(id) => command.args(["--parent", id]),
             None => command.arg("--force"),
         };
+
         command.arg("--exclude").arg(directory.join(WORK_DIR));
         command.current_dir(above).arg("--").arg(name);
         read_summary(start(command)?, abort)

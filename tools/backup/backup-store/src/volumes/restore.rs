@@ -114,6 +114,7 @@ impl Stager<'_> {
         let dump = self.restic.dump(&self.backup.snapshot, OUTPUT_FILE, writer)?;
         let mut command = exec.command();
         command.stdin(reader).stdout(Stdio::null());
+
         let loaded = Running::start(command, "the restore command")?.finish(self.abort);
 
         // Either failure causes the other, so both are told.
@@ -154,6 +155,7 @@ fn prepare_directories(staging: &Path, former: &Path, ownership: Ownership) -> s
         };
         prepare_directories(&entry.path(), &counterpart, own)?;
     }
+
     Ok(())
 }
 

@@ -35,6 +35,7 @@ pub(crate) fn first_tags(claim: &Claim, content: Content, root: Ownership) -> Ve
         Content::Files => "files",
         Content::Output => "output",
     };
+
     // The owner of a claim can write its origin, and a comma would start another tag.
     let origin = claim.origin().replace(',', "-");
     vec![
@@ -125,6 +126,7 @@ pub(crate) fn expired(oldest_first: &[Snapshot], keep: usize) -> Vec<&str> {
             expired.push(snapshot.id.as_str());
         }
     }
+
     expired
 }
 

@@ -47,6 +47,7 @@ pub(crate) fn find(api: &Api, node: &str) -> Result<(Vec<PodWork>, Vec<Error>)> 
     pods.retain(|pod| {
         pod.is_active() && pod.helper() != Some(Helper::Restore) && !has_opted_out(&pod.metadata)
     });
+
     // Of the pods that share a claim, one with commands knows best how to back it up.
     pods.sort_by_key(|pod| {
         let has_commands = pod
@@ -86,6 +87,7 @@ fn sources_of(api: &Api, node: &str, pod: &Pod, seen: &mut BTreeSet<String>) -> 
         let location = Location::find(pod, &persistent_volume)?;
         sources.push(Source { claim, volume: volume.to_owned(), location });
     }
+
     Ok(sources)
 }
 

@@ -25,6 +25,7 @@ pub(super) fn find(server: &Server) -> Result<Option<BootDevice>> {
             return Ok(Some(BootDevice::DellImport(import)));
         }
     }
+
     Err(Error::invalid(server.scope.name, "it cannot boot from its virtual CD")
         .hint("update the firmware of the iDRAC; or attach the image by hand, and run host-install"))
 }

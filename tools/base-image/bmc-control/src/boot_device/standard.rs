@@ -75,6 +75,7 @@ impl Override {
                 return Ok(Err(refusal));
             }
         }
+
         Ok(Ok(()))
     }
 
@@ -122,6 +123,7 @@ pub(super) fn choose_cd(server: &Server) -> Result<Outcome> {
             Err(_) => {}
         }
     }
+
     if !is_chosen && let Err(refusal) = before.write(server, &complete)? {
         return Ok(Err(refusal));
     }
@@ -136,5 +138,6 @@ pub(super) fn choose_cd(server: &Server) -> Result<Outcome> {
         let name = server.scope.name;
         cli::warn(format!("{name}: it keeps the boot device, so the image boots until it is ejected"));
     }
+
     Ok(Ok(()))
 }

@@ -64,6 +64,7 @@ impl Account {
         if identity_lists.iter().all(|(list, ..)| tree.get(list).is_none()) {
             return None;
         }
+
         let policies_by_pointer: PolicyIndex =
             policies.iter().enumerate().map(|(index, policy)| (&*policy.pointer, index)).collect();
         let managed_policies = index_managed_policies(tree, &policies_by_pointer);
@@ -72,6 +73,7 @@ impl Account {
                 .into_iter()
                 .map(|(node, group)| (node.get_str("GroupName").unwrap_or_default(), (node, group)))
                 .collect();
+
         let mut identities = Vec::new();
         for list in &identity_lists[..2] {
             for (node, mut identity) in parse_identities(tree, *list, &policies_by_pointer, &managed_policies)
@@ -85,6 +87,7 @@ impl Account {
                 identities.push(identity);
             }
         }
+
         // Report groups without members too, because a future member would get their policies.
         let users = tree.get("UserDetailList").map_or_default(Node::items);
         let groups_with_members = users.iter().filter_map(|user| user.get("GroupList")).flat_map(Node::items);
@@ -132,6 +135,7 @@ fn parse_identities<'a>(
             missing_policies: Vec::new(),
             own_resources: node.get_str("Arn").and_then(resource_part).into_iter().collect(),
         };
+
         // Inline policies are in `UserPolicyList`, `RolePolicyList` or `GroupPolicyList`.
         let inline_field = list.replace("DetailList", "PolicyList");
         let inline_policies = 0..node.get(&inline_field).map_or(0, |list| list.items().len());
@@ -139,6 +143,7 @@ fn parse_identities<'a>(
             by_pointer.get(&*format!("/{list}/{index}/{inline_field}/{position}/PolicyDocument"))
         });
         identity.policies.extend(inline_policies);
+
         for attachment in node.get("AttachedManagedPolicies").map_or_default(Node::items) {
             let arn = attachment.get_str("PolicyArn").unwrap_or_default();
             identity.own_resources.extend(resource_part(arn).filter(|_| !arn.contains(":aws:policy/")));
@@ -149,6 +154,7 @@ fn parse_identities<'a>(
                     .push(MissingPolicy { arn: arn.to_owned(), line: attachment.line }),
             }
         }
+
         (node, identity)
     };
     nodes.iter().enumerate().map(parse_identity).collect()
@@ -166,6 +172,7 @@ mod tests {
             "RoleDetailList":[{{"RoleName":"r","AssumeRolePolicyDocument":{policy},"RolePolicyList":[]}}],
             "Policies":[{{"Arn":"arn:m","PolicyVersionList":[{{"VersionId":"v1","IsDefaultVersion":true,"Document":{policy}}}]}}]}}"#
         );
+
         let file = crate::find_policies(&details_json).unwrap();
         let identities = file.account.unwrap().identities;
         let summary: Vec<_> = identities

@@ -80,6 +80,7 @@ impl<'p> Attachments<'p> {
         for (_, group) in &self.memberships {
             self.identities.remove(group);
         }
+
         let mut identities: Vec<_> = self.identities.into_values().collect();
         for identity in &mut identities {
             identity.policies.sort_unstable();
@@ -90,6 +91,7 @@ impl<'p> Attachments<'p> {
         if identities.is_empty() {
             return None;
         }
+
         Some(Account { identities, is_partial: true })
     }
 }

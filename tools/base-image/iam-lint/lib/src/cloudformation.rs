@@ -29,6 +29,7 @@ pub(crate) fn account(tree: &Node, policies: &[Policy]) -> Option<Account> {
             template.ids_by_name.insert((label, name), id);
         }
     }
+
     for (id, resource_type, properties) in resources {
         template.add_resource(id, resource_type, properties);
     }
@@ -76,12 +77,14 @@ impl Template<'_> {
                 None => return,
             },
         };
+
         let name = format!("{label} {id}");
         self.attachments.attach(&name, line, &own_policies);
         for property in ["ManagedPolicyArns", "ManagedPolicies", "Policies"] {
             let managed_policies = self.managed_policies(properties, property);
             self.attachments.attach(&name, line, &managed_policies);
         }
+
         let boundaries = self.managed_policies(properties, "PermissionsBoundary");
         // A boundary under a condition is not relied on.
         if properties.get("PermissionsBoundary").is_none_or(|boundary| boundary.get("Fn::If").is_none()) {
@@ -170,6 +173,7 @@ Resources:
     Type: AWS::IAM::User
     Properties: {Groups: [!Ref Team], PermissionsBoundary: !Ref Start}
 ";
+
         let identities = crate::find_policies(template).unwrap().account.unwrap().identities;
         let summary: Vec<_> =
             identities.iter().map(|one| (&*one.name, &one.policies[..], one.boundary)).collect();

@@ -39,6 +39,7 @@ pub fn find_policies(text: &str) -> Result<PolicyFile, Error> {
         Some(plan) => finder.visit_plan(plan),
         None => finder.visit(&tree, "", &PolicyContext::default(), 0),
     }
+
     let PolicyFinder { policies, unreadable_policies } = finder;
     let account = match &terraform {
         Some(terraform) => terraform.account(&policies),
@@ -51,6 +52,7 @@ pub fn find_policies(text: &str) -> Result<PolicyFile, Error> {
     if policies.is_empty() && unreadable_policies.is_empty() && !has_attachments {
         return Err(Error::NoPolicy);
     }
+
     Ok(PolicyFile { policies, unreadable_policies, account, is_terraform: terraform.is_some() })
 }
 
@@ -78,6 +80,7 @@ impl PolicyContext {
         ];
         let kind =
             inline_owner_fields.iter().find(|(name, _)| node.get(name).is_some()).map(|(_, kind)| *kind);
+
         // The type of a CloudFormation or Terraform resource.
         let kind = kind.or_else(|| match node.get_str("type").or(node.get_str("Type"))? {
             "aws_iam_role" | "aws_iam_role_policy" | "AWS::IAM::Role" | "AWS::IAM::Policy" => {
@@ -92,6 +95,7 @@ impl PolicyContext {
             | "AWS::Organizations::Policy" => Some(PolicyKind::Guardrail),
             _ => None,
         });
+
         let is_aws_managed =
             self.is_aws_managed || node.get_str("Arn").is_some_and(|arn| arn.contains(":aws:policy/"));
         let name = ["PolicyName", "RoleName", "UserName", "GroupName", "name"];
@@ -190,6 +194,7 @@ fn is_policy(node: &Node) -> bool {
     let is_statement = |node: &Node| {
         node.get("Effect").is_some() || node.get("Action").is_some() && node.get("Resource").is_some()
     };
+
     match node.get("Statement") {
         Some(Node { value: Value::Array(items), .. }) if items.is_empty() => true,
         Some(statements) => {
@@ -240,6 +245,7 @@ mod tests {
         let quoted_policy = serde_json::to_string(POLICY).unwrap();
         let encoded_policy =
             percent_encoding::utf8_percent_encode(POLICY, percent_encoding::NON_ALPHANUMERIC);
+
         for (text, pointer, kind) in [
             (POLICY.to_owned(), "", PolicyKind::Managed),
             // As printed by `terraform output`, and by `terraform console` with `jsonencode`.

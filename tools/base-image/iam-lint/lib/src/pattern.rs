@@ -22,12 +22,14 @@ pub fn covers(pattern: &str, other: &str) -> bool {
 pub fn overlaps(left: &str, right: &str) -> bool {
     let left = left.as_bytes();
     let right = right.as_bytes();
+
     // Most patterns already differ before their first wildcard.
     let mut literal_pairs =
         left.iter().zip(right).take_while(|(a, b)| !matches!((a, b), (b'*' | b'?', _) | (_, b'*' | b'?')));
     if literal_pairs.any(|(a, b)| !a.eq_ignore_ascii_case(b)) {
         return false;
     }
+
     // Dynamic programming: `row[j]` is true if `left[i..]` and `right[j..]` can match the same text.
     let mut row = vec![false; right.len() + 1];
     for i in (0..=left.len()).rev() {
@@ -46,6 +48,7 @@ pub fn overlaps(left: &str, right: &str) -> bool {
             };
         }
     }
+
     row[0]
 }
 
@@ -66,6 +69,7 @@ mod tests {
         ] {
             assert_eq!(matches_action(pattern, text), expected, "{pattern} {text}");
         }
+
         assert!(!matches("arn:aws:s3:::A*", "arn:aws:s3:::abc"));
     }
 

@@ -180,6 +180,7 @@ impl Policy {
             None => vec![parser.parse_statement(&document, pointer)],
         };
         parser.check_version(&document, pointer);
+
         let kind = kind.unwrap_or_else(|| {
             let is_trust = |statement: &Statement| {
                 let mut actions = statement.actions.patterns.iter();
@@ -195,10 +196,12 @@ impl Policy {
                 _ => PolicyKind::Managed,
             }
         });
+
         let mut errors = parser.errors;
         if !matches!(kind, PolicyKind::Resource | PolicyKind::Guardrail) {
             errors.extend(parser.iam_only_errors);
         }
+
         if !matches!(kind, PolicyKind::Trust | PolicyKind::Resource | PolicyKind::Guardrail) {
             let statements_with_principals =
                 statements.iter().filter(|statement| statement.principals.is_some());
@@ -208,6 +211,7 @@ impl Policy {
                 message: "an identity policy must not have a Principal".to_owned(),
             }));
         }
+
         let pointer = pointer.to_owned();
         let line = document.line;
         Self { pointer, line, kind, name, is_aws_managed: false, document, statements, errors }
@@ -250,6 +254,7 @@ impl PolicyParser {
                     if is_last && value.as_str().is_some() {
                         return true;
                     }
+
                     let pointer = format!("{pointer}/{}", escape_pointer_token(name));
                     if is_last {
                         self.remove_duplicate_keys(value, &pointer);
@@ -260,6 +265,7 @@ impl PolicyParser {
                             format!("{name} occurs twice: only the last one counts"),
                         );
                     }
+
                     is_last
                 });
                 fields.reverse();
@@ -287,6 +293,7 @@ impl PolicyParser {
                         self.add_error(item, &format!("{pointer}/{index}/Sid"), message);
                     }
                 }
+
                 let statement_nodes = template::possible_items(node, pointer).into_iter();
                 // The finder reports a statement that another function supplies.
                 let statement_nodes = statement_nodes.filter(|(item, _)| !template::is_function(item));
@@ -307,6 +314,7 @@ impl PolicyParser {
                 format!("a statement has no {name}"),
             );
         }
+
         let is_invalid_sid =
             |name: &&str| !name.contains("${") && name.contains(|c: char| !c.is_ascii_alphanumeric());
         if let Some(name) = node.get_str("Sid").filter(is_invalid_sid) {
@@ -317,12 +325,14 @@ impl PolicyParser {
                 message,
             });
         }
+
         let effect = node.get_str("Effect");
         if !matches!(effect, Some("Allow" | "Deny")) && !node.get("Effect").is_some_and(template::is_function)
         {
             let actual_effect = effect.map_or_else(|| "none".to_owned(), |effect| format!("`{effect}`"));
             self.add_error(node, pointer, format!("Effect must be Allow or Deny, not {actual_effect}"));
         }
+
         let principals = self.parse_principals(node, pointer);
         let actions = self.parse_pattern_list(node, pointer, ["Action", "NotAction"], true);
         for action in &actions.patterns {
@@ -331,6 +341,7 @@ impl PolicyParser {
                     .text
                     .split_once(':')
                     .is_some_and(|(service, name)| !service.is_empty() && !name.is_empty());
+
             // Terraform and CloudFormation substitute `${…}` at deployment.
             if !has_service_and_name && !action.text.contains("${") {
                 let message =
@@ -349,6 +360,7 @@ impl PolicyParser {
                 });
             }
         }
+
         let resources =
             self.parse_pattern_list(node, pointer, ["Resource", "NotResource"], principals.is_none());
         for resource in &resources.patterns {
@@ -363,9 +375,11 @@ impl PolicyParser {
                 });
             }
         }
+
         // Treat an invalid effect as Allow, which is the cautious assumption.
         let is_allow = !effect.is_some_and(|effect| effect.eq_ignore_ascii_case("deny"));
         let mut conditions = self.parse_conditions(node, pointer);
+
         // Mark a Deny under `Fn::If` as conditional, so that it is not relied on. A conditional Allow still
         // counts as allowed.
         if !is_allow && (pointer.contains("/Fn::If/") || template::has_branches(node)) {
@@ -375,6 +389,7 @@ impl PolicyParser {
                 values: Vec::new(),
             });
         }
+
         Statement {
             pointer: pointer.to_owned(),
             line: node.line,
@@ -412,6 +427,7 @@ impl PolicyParser {
                 (names[0], value, false)
             }
         };
+
         let pointer = format!("{pointer}/{name}");
         let patterns = self.parse_patterns(value, &pointer);
         if matches!(&value.value, Value::Array(items) if items.is_empty()) {
@@ -434,6 +450,7 @@ impl PolicyParser {
                 None => self.add_error(item, &pointer, "only texts are allowed here"),
             }
         }
+
         patterns
     }
 
@@ -458,6 +475,7 @@ impl PolicyParser {
             let identifier = Pattern { text: text.clone(), pointer, line: value.line };
             return vec![Principal { kind: "AWS".to_owned(), is_negated, identifier }];
         }
+
         let mut principals = Vec::new();
         for (kind, value) in value.fields() {
             let identifiers = self.parse_patterns(value, &format!("{pointer}/{kind}"));
@@ -473,12 +491,14 @@ impl PolicyParser {
                     message,
                 });
             }
+
             principals.extend(identifiers.into_iter().map(|identifier| Principal {
                 kind: kind.clone(),
                 is_negated,
                 identifier,
             }));
         }
+
         principals
     }
 
@@ -524,6 +544,7 @@ fn parse_comparisons(operator: &str, keys: &Node) -> Vec<Condition> {
     if template::is_function(keys) {
         return vec![condition("${}", vec!["${}".to_owned()])];
     }
+
     let value_text = |(node, _): (&Node, String)| match &node.value {
         Value::Text(text) | Value::Literal(text) => text.clone(),
         _ => template::placeholder_text(node),
@@ -559,6 +580,7 @@ fn is_operator(operator: &str) -> bool {
     let operator = operator.trim_suffix("ifexists");
     let ordered_comparisons =
         ["equals", "notequals", "lessthan", "lessthanequals", "greaterthan", "greaterthanequals"];
+
     let string_comparisons =
         ["equals", "notequals", "equalsignorecase", "notequalsignorecase", "like", "notlike"];
     let arn_comparisons = ["equals", "notequals", "like", "notlike"];
@@ -596,6 +618,7 @@ mod tests {
         let list_policy =
             policy(r#"{"Statement": [{"Effect": "Allow", "Action": ["s3:*"], "Resource": ["*"]}]}"#);
         assert!(single_value_policy.errors.is_empty() && list_policy.errors.is_empty());
+
         for policy in [single_value_policy, list_policy] {
             assert!(
                 policy.statements[0].actions.matches("s3:x") && policy.statements[0].resources.matches_all()
@@ -609,6 +632,7 @@ mod tests {
         let errors = validation_errors(
             r#"{"Version": "2012-10-18", "Statement": [{"Effect": "allow", "Action": ["GetObject", 1], "Resources": "*"}]}"#,
         );
+
         for prefix in [
             "/Version no version",
             "/Statement/0/Resources a statement has no Resources",
@@ -680,6 +704,7 @@ mod tests {
             "{:?}",
             template_policy.errors
         );
+
         let allow_statement = &template_policy.statements[0];
         let deny_statement = &template_policy.statements[1];
         assert!(allow_statement.is_allow && allow_statement.actions.matches("iam:PassRole"));
@@ -698,6 +723,7 @@ mod tests {
             errors.len() == 2 && errors[0].contains("colon") && errors[1].starts_with("/Sid"),
             "{errors:?}"
         );
+
         let error_count = |arn: &str| {
             let principal = format!(r#""Principal": {{"AWS": "{arn}"}}, "Effect""#);
             validation_errors(&statement.replace("s3:s3:", "s3:").replace(r#""Effect""#, &principal)).len()

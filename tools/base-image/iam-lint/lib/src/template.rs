@@ -42,6 +42,7 @@ pub(crate) fn possible_items<'a>(node: &'a Node, pointer: &str) -> Vec<(&'a Node
             expanded_items.push((node, pointer));
         }
     }
+
     expanded_items
 }
 

@@ -64,11 +64,13 @@ impl<'n> Terraform<'n> {
         if !is_plan && tree.get("terraform_version").is_none() {
             return None;
         }
+
         let mut terraform = Self { is_plan, ..Self::default() };
         let values_field = if is_plan { "planned_values" } else { "values" };
         if let Some(module) = tree.get(values_field).and_then(|values| values.get("root_module")) {
             terraform.add_module(module, &format!("/{values_field}/root_module"));
         }
+
         for (index, node) in items(tree, "resource_changes").iter().enumerate() {
             let (Some(address), Some(change)) = (node.get_str("address"), node.get("change")) else {
                 continue;
@@ -81,6 +83,7 @@ impl<'n> Terraform<'n> {
                 format!("/resource_changes/{index}/change/after"),
             );
         }
+
         for (index, node) in items(tree, "resources").iter().enumerate() {
             for (number, instance) in items(node, "instances").iter().enumerate() {
                 let pointer = format!("/resources/{index}/instances/{number}/attributes");
@@ -92,6 +95,7 @@ impl<'n> Terraform<'n> {
         {
             terraform.add_configuration(module, "");
         }
+
         Some(terraform)
     }
 
@@ -171,6 +175,7 @@ impl<'n> Terraform<'n> {
                 .filter_map(|address| self.indexes_by_address.get(&format!("{address}{suffix}")))
                 .collect()
         };
+
         let mut indexes = with_suffix("");
         if indexes.is_empty() {
             indexes = with_suffix(index);
@@ -181,6 +186,7 @@ impl<'n> Terraform<'n> {
             };
             indexes = addresses.iter().flat_map(instances).map(|(_, index)| index).collect();
         }
+
         indexes.into_iter().map(|index| &self.resources[*index]).collect()
     }
 
@@ -200,6 +206,7 @@ impl<'n> Terraform<'n> {
                 _ => None,
             }
         };
+
         let attributes =
             POLICY_ATTRIBUTES.into_iter().filter(|name| is_aws_resource && self.is_unknown(resource, name));
         attributes.map(|attribute| (attribute, source(attribute))).collect()

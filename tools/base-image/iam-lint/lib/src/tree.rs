@@ -155,6 +155,7 @@ fn parse_node(raw: &RawValue, lines: &LineIndex, depth: usize) -> Result<Node, E
     if depth > MAX_DEPTH {
         return Err(Error::TooDeep(line));
     }
+
     let value = match json_text.as_bytes().first() {
         Some(b'{') => {
             let OrderedFields(fields) = serde_json::from_str(json_text)?;
@@ -193,6 +194,7 @@ impl<'de> Deserialize<'de> for OrderedFields<'de> {
                 Ok(OrderedFields(fields))
             }
         }
+
         deserializer.deserialize_map(OrderedFieldsVisitor)
     }
 }

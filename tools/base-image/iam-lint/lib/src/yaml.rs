@@ -43,6 +43,7 @@ fn convert_mapping(mapping: &yaml::syntax::Node) -> Value {
             _ => fields.push(("${}".to_owned(), value)),
         }
     }
+
     if !merged_fields.is_empty() {
         let mut names: HashSet<_> = fields.iter().map(|(name, _)| name.clone()).collect();
         fields.extend(merged_fields.into_iter().filter(|(name, _)| names.insert(name.clone())));

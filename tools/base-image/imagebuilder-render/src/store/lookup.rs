@@ -33,6 +33,7 @@ impl Store {
             self.check_arn(&summary.arn)?;
             self.arns.insert(cache_key.clone(), summary.arn);
         }
+
         Ok(self.arns.get(&cache_key).cloned())
     }
 
@@ -51,6 +52,7 @@ impl Store {
             versions.sort_by_key(|version| std::cmp::Reverse(version.number));
             self.versions.insert(cache_key.clone(), versions);
         }
+
         Ok(self.versions.entry(cache_key).or_default())
     }
 
@@ -74,6 +76,7 @@ impl Store {
                 return Ok(Some(version));
             }
         }
+
         Ok(None)
     }
 
@@ -107,6 +110,7 @@ impl Store {
                 *value = format!("{}/{name}@{hash}", kind.prefix).into();
             }
         }
+
         Ok(())
     }
 }

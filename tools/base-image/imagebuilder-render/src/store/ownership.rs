@@ -45,16 +45,20 @@ impl Store {
                 Some(_) => self.versions(kind, name)?.first().map(|newest| newest.arn.clone()),
                 None => self.find_by_name(kind, name)?,
             };
+
             let Some(arn) = arn else { continue };
             has_recipe |=
                 kind.prefix == "recipe" && self.find_version(kind, name, |hash| !hash.is_empty())?.is_some();
+
             let mut tags = self.get_resource(kind, &arn)?.and_then(|live| live.tags).unwrap_or_default();
             let has_hash_tag = tags.contains_key(HASH_TAG);
+
             // The tags of this and earlier documents may name any tool.
             let desired_tags =
                 resource.object.as_ref().map_or_default(|desired| parse_tags(&desired["tags"]));
             let managed_tag_keys = dropped_tags(&tags, &Tags::new());
             tags.retain(|key, value| desired_tags.get(key) != Some(value) && !managed_tag_keys.contains(key));
+
             let unknown_owner =
                 || if hash.is_none() && !has_recipe { Some("another creator".to_owned()) } else { None };
             if !has_hash_tag && let Some(owner) = foreign_owner(&tags).or_else(unknown_owner) {
@@ -62,6 +66,7 @@ impl Store {
                 break;
             }
         }
+
         Ok(())
     }
 }

@@ -21,6 +21,7 @@ pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, S
     if accounts.users.is_empty() {
         return Ok(vec![Outcome::not_applicable("there are no accounts")]);
     }
+
     let (file, violations): (&str, Vec<Outcome>) = match kind {
         AccountCheck::OnlyRootIsZero => {
             let extra_roots = accounts.users.iter().filter(|user| user.uid == 0 && user.name != "root");
@@ -159,6 +160,7 @@ fn check_empty_passwords(accounts: &AccountDatabase) -> Vec<Outcome> {
             .with_expected("a password, or locked")
             .with_remedy(lock_remedy)
     }));
+
     match (violations.is_empty(), &accounts.shadow_entries) {
         (true, Some(_)) => vec![Outcome::pass_if(true).at(SHADOW_PATH, None)],
         (true, None) if accounts.users.iter().any(|user| user.password == "x") => {
@@ -179,6 +181,7 @@ fn check_home_modes(accounts: &AccountDatabase, first_uid: u32, facts: &Facts) -
         let forbidden = Some("0027".to_owned());
         let remedy =
             Remedy::Access { path: resolved_path.clone(), mode, owner: None, group: None, forbidden };
+
         // Restricting a directory that another account owns, such as /usr/bin or an SFTP chroot, locks its
         // users out.
         let is_owner = if facts.has_real_owners() {
@@ -186,8 +189,10 @@ fn check_home_modes(accounts: &AccountDatabase, first_uid: u32, facts: &Facts) -
         } else {
             resolved_path.starts_with("/home/") || resolved_path == "/root"
         };
+
         let outcome = Outcome::pass_if(node.mode & 0o0027 == 0).at(resolved_path, None);
         let outcome = outcome.with_current(format!("{:04o}", node.mode)).with_expected("0750 or stricter");
+
         // Removing the setgid bit changes the group of new files, which only the administrator can decide.
         Some(if outcome.status == Status::Pass && node.mode & 0o6000 != 0 {
             Outcome { status: Status::Warn, ..outcome }.with_note("it is setuid or setgid")
@@ -197,6 +202,7 @@ fn check_home_modes(accounts: &AccountDatabase, first_uid: u32, facts: &Facts) -
             outcome.with_note(format!("it is the home of {}, who does not own it", user.name))
         })
     });
+
     let outcomes: Vec<_> = outcomes.collect();
     if outcomes.is_empty() {
         return vec![Outcome::not_applicable("no home folders here")];
@@ -220,6 +226,7 @@ mod tests {
             ("etc/group", "root:x:0:\nshadow:x:42:ann\nwheel:x:0:\n"),
             ("etc/shadow", "root:*:1::::::\ntoor::1::::::\nann:$6$x:1::::::\n"),
         ]);
+
         let outcomes = check(kind, &Facts::new(&system, SystemTime::now())).unwrap();
         outcomes
             .into_iter()

@@ -20,6 +20,7 @@ pub(super) fn check_pam(module: &str, forbidden: &[String], facts: &Facts) -> Re
     if entries.is_empty() {
         return Ok(vec![Outcome::not_applicable(format!("no PAM service uses {module}"))]);
     }
+
     let mut violations = Vec::new();
     let mut file_lines = BTreeMap::<_, Vec<String>>::new();
     for entry in &entries {
@@ -28,6 +29,7 @@ pub(super) fn check_pam(module: &str, forbidden: &[String], facts: &Facts) -> Re
                 let text = facts.system.read_text(&entry.file)?.unwrap_or_default();
                 file_lines.insert(&entry.file, text.lines().map(str::to_owned).collect());
             }
+
             let line = file_lines[&entry.file].get(entry.line as usize - 1).map_or("", |line| line.trim());
             // os-harden edits single lines, and a continued rule may have the argument on another.
             let remedy = if words::line_contains(line, argument, Some(&entry.module)) {
@@ -43,6 +45,7 @@ pub(super) fn check_pam(module: &str, forbidden: &[String], facts: &Facts) -> Re
             violations.push(outcome.with_remedy(remedy));
         }
     }
+
     Ok(if violations.is_empty() { vec![Outcome::pass_if(true)] } else { violations })
 }
 
@@ -55,9 +58,11 @@ pub(super) fn check_sudo(check: SudoCheck, facts: &Facts) -> Result<Vec<Outcome>
             files.insert(path.clone(), facts.system.read_text(&path)?.unwrap_or_default());
         }
     }
+
     if files.is_empty() {
         return Ok(vec![Outcome::not_applicable("there is no /etc/sudoers")]);
     }
+
     let lines = files.iter().flat_map(|(path, text)| (1..).zip(text.lines()).map(move |line| (path, line)));
     let violations: Vec<_> = lines
         .filter(|(_, (_, line))| waives_password(check, line))
@@ -83,6 +88,7 @@ fn read_sudoers_files(system: &System) -> Result<BTreeMap<String, String>, Strin
                 names.map(|name| format!("{}/{name}", directory.trim_end_matches('/'))).collect()
             }
         };
+
         let mut new_files = Vec::new();
         for path in paths.iter().filter_map(|path| system.resolve(path)) {
             match system.read_text(&path) {
@@ -93,6 +99,7 @@ fn read_sudoers_files(system: &System) -> Result<BTreeMap<String, String>, Strin
                 Err(error) => read_error = Some(error),
             }
         }
+
         new_files
     });
     read_error.map_or(Ok(files), Err)
@@ -107,6 +114,7 @@ fn waives_password(check: SudoCheck, line: &str) -> bool {
         .split(|c: char| c.is_whitespace() || ",:=()".contains(c))
         .filter(|word| !word.is_empty())
         .collect();
+
     match check {
         SudoCheck::Password => {
             words.contains(&"NOPASSWD") || (words.first() == Some(&"permit") && words.contains(&"nopass"))

@@ -30,6 +30,7 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
     if paths.is_empty() {
         return Ok(vec![Outcome::not_applicable(format!("no {}", rule.paths.join(" or ")))]);
     }
+
     let user_name = |id: u32| {
         accounts.users.iter().find(|user_name| user_name.uid == id).map(|user_name| user_name.name.as_str())
     };
@@ -40,12 +41,14 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
             .find(|group_name| group_name.gid == id)
             .map(|group_name| group_name.name.as_str())
     };
+
     // A group that does not exist on this system cannot own a file.
     let groups: Vec<_> = rule
         .groups
         .iter()
         .filter(|name| accounts.groups.iter().any(|group_name| group_name.name == **name))
         .collect();
+
     let has_real_owners = facts.has_real_owners();
     let mut outcomes = Vec::new();
     for path in paths {
@@ -59,6 +62,7 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
         let has_allowed_owner = !has_real_owners
             || (rule.owner.as_deref().is_none_or(|owner| user_name(uid) == Some(owner))
                 && (groups.is_empty() || groups.iter().any(|name| group_name(gid) == Some(name))));
+
         let allowed_mode = allowed_bits(rule, node, group_name(gid));
         let is_passing = node.mode & !(allowed_mode | STICKY) == 0 && has_allowed_owner;
         let name_or_id = |name: Option<&str>, id: u32| name.map_or_else(|| id.to_string(), str::to_owned);
@@ -67,10 +71,12 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
         };
         let mode = node.mode & (allowed_mode | STICKY);
         let current_owner = format_owner(&name_or_id(user_name(uid), uid), &name_or_id(group_name(gid), gid));
+
         let owner = rule.owner.clone();
         let preferred_group = groups.first().map(|group_name| (*group_name).clone());
         let expected_owner =
             format_owner(owner.as_deref().unwrap_or("*"), preferred_group.as_deref().unwrap_or("*"));
+
         // A setgid program, such as crontab, reads the file through its group once others cannot.
         let needs_group = gid == 0 && node.mode & !mode & 0o005 != 0 && allowed_mode & 0o050 != 0;
         let keeps_group = !needs_group && groups.iter().any(|name| group_name(gid) == Some(name));
@@ -85,6 +91,7 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
             group: change.group,
             forbidden: Some(format!("{:04o}", 0o6777 & !allowed_mode)),
         };
+
         let outcome = Outcome::pass_if(is_passing)
             .at(resolved_path, None)
             .with_current(format!("{:04o}{current_owner}", node.mode));
@@ -94,6 +101,7 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
             None => outcome.with_remedy(remedy),
         });
     }
+
     if outcomes.is_empty() {
         outcomes.push(Outcome::not_applicable("only links to devices"));
     }
@@ -107,6 +115,7 @@ fn matching_paths(rule: &AccessRule, facts: &Facts) -> Result<BTreeSet<String>, 
         (SkippedPaths::EmptyDirectories, NodeKind::Directory) => facts.system.list_directory(path).is_empty(),
         _ => false,
     };
+
     let mut resolved_paths = BTreeSet::new();
     let is_selected = |path: &String| {
         facts
@@ -172,6 +181,7 @@ fn check_file_state(
     if pattern == "/etc/cron.allow" && init::is_busybox(facts.system, CRONTAB) {
         return Ok(vec![check_busybox_crontab(facts)]);
     }
+
     let paths = expand(pattern, facts)?;
     let (mode, group) = new_file_access(pattern, facts);
     let remedy = |path: &str, content: Option<&str>| Remedy::File {
@@ -182,6 +192,7 @@ fn check_file_state(
         keep_existing: state == FileState::Present,
         image_only,
     };
+
     let outcome_at = |is_passing, path: &str| Outcome::pass_if(is_passing).at(path, None);
     Ok(match state {
         FileState::Present => {
@@ -230,6 +241,7 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
     if matches!(search, FileSearch::Unowned) && !facts.has_real_owners() {
         return Ok(vec![Outcome::unknown("the tree was not unpacked by root, so its owners are wrong")]);
     }
+
     // nss-altfiles adds the accounts of /usr/lib.
     let has_altfiles = facts
         .system
@@ -239,6 +251,7 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
         |path| Ok::<_, String>(facts.system.read_text(path)?.filter(|_| has_altfiles).unwrap_or_default());
     let extra_users = parse_passwd(&alternative("/usr/lib/passwd")?);
     let extra_groups = parse_group(&alternative("/usr/lib/group")?);
+
     let known_uids: BTreeSet<_> = accounts.users.iter().chain(&extra_users).map(|user| user.uid).collect();
     let known_gids: BTreeSet<_> =
         accounts.groups.iter().chain(&extra_groups).map(|group| group.gid).collect();
@@ -265,6 +278,7 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
         }
         _ => false,
     };
+
     let is_host_file =
         |path: &str| !is_virtual_fs(path) && !facts.system.pod_data.contains(&format!("/{path}"));
     let violations: Vec<_> = facts
@@ -277,11 +291,13 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
         .take(MAX_LISTED_PATHS)
         .map(|(path, node)| search_violation(search, &format!("/{path}"), node))
         .collect();
+
     if violations.len() > MAX_LISTED_PATHS {
         let overflow_outcome =
             Outcome::pass_if(false).with_current(format!("{} more", violations.len() - MAX_LISTED_PATHS));
         outcomes.push(overflow_outcome.with_note(format!("an audit lists {MAX_LISTED_PATHS} at a time")));
     }
+
     if outcomes.is_empty() {
         let lacks_file_lists = allowed_programs.as_ref().is_some_and(AllowedPrograms::lacks_file_lists);
         let note = if lacks_file_lists {
@@ -334,6 +350,7 @@ mod tests {
         };
         chmod("a", 0o600);
         chmod("b", 0o664);
+
         let system = crate::system::System::from_tree(dir.path()).unwrap();
         let facts = Facts::new(&system, SystemTime::now());
         let rule = AccessRule {
@@ -373,6 +390,7 @@ mod tests {
             let permissions = std::os::unix::fs::PermissionsExt::from_mode(0o666);
             std::fs::set_permissions(dir.path().join(path), permissions).unwrap();
         }
+
         let system = crate::system::System::from_tree(dir.path()).unwrap();
         let outcomes = search(&FileSearch::WorldWritable, &Facts::new(&system, SystemTime::now())).unwrap();
         assert_eq!(

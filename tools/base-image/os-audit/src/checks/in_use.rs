@@ -41,6 +41,7 @@ fn module_user(name: &str, facts: &Facts) -> Option<String> {
     if let Some(line) = settings(facts, &["/etc/fstab"]).iter().find(needs_module) {
         return Some(format!("{} in /etc/fstab needs it", line.split_whitespace().nth(1)?));
     }
+
     if !is_referenced(name, &read_live(facts, "/proc/modules")) {
         return None;
     }
@@ -107,6 +108,7 @@ mod tests {
                 ("etc/exports", &line("/srv/volumes 10.0.0.0/24(rw)")),
             ]);
             let facts = Facts::new(&tree, std::time::SystemTime::now());
+
             [
                 module_user("usb_storage", &facts),
                 service_user("autofs.service", &facts),

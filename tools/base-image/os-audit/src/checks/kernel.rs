@@ -19,6 +19,7 @@ pub(super) fn check_sysctl(key: &str, expected: &ValueConstraint, facts: &Facts)
     let disabled_loader = services::disabled_sysctl_loader(facts)?;
     let is_rejected =
         |line: &&sysctl::Assignment| line.value.as_ref().is_some_and(|value| !expected.accepts(value));
+
     // A boot and `sysctl --system` may end up with different values; the check fails if either is not accepted.
     let assignments = parameters.effective_assignments(key);
     let at_boot = if disabled_loader.is_none() { parameters.boot_assignment(key) } else { None };
@@ -36,6 +37,7 @@ pub(super) fn check_sysctl(key: &str, expected: &ValueConstraint, facts: &Facts)
             outcome = outcome.with_note(format!("{} is not read at boot", sysctl::SYSCTL_CONF));
         }
     }
+
     let path = format!("/proc/sys/{normalized_key}");
     // In a container, only `net.*` parameters are namespaced; the others belong to the host.
     let is_local = || normalized_key.starts_with("net/") || !node::Machine::running().is_container();
@@ -49,6 +51,7 @@ pub(super) fn check_sysctl(key: &str, expected: &ValueConstraint, facts: &Facts)
             _ => {}
         }
     }
+
     Ok(outcome.with_remedy(remedy))
 }
 
@@ -74,6 +77,7 @@ pub(super) fn check_module(name: &str, is_required: bool, facts: &Facts) -> Resu
             Outcome::pass_if(blocking_line.is_none()).with_current(name).with_expected("not forbidden");
         return Ok(with_location(outcome));
     }
+
     if let Some(builtin_list_path) = find_builtin_list(name, facts)? {
         let outcome = Outcome::new(records::Status::Warn).at(builtin_list_path, None).with_current(name);
         return Ok(outcome.with_note("it is built into the kernel, so modprobe cannot disable it"));
@@ -83,11 +87,13 @@ pub(super) fn check_module(name: &str, is_required: bool, facts: &Facts) -> Resu
     {
         return Ok(Outcome::pass_if(true).with_current(name).with_note("no kernel here has it"));
     }
+
     let has_module = facts.modules()?.is_some_and(|modules| modules.contains(&normalize_module_name(name)));
     if has_module && init::is_busybox(facts.system, "/sbin/modprobe") {
         let outcome = Outcome::pass_if(false).at("/sbin/modprobe", None).with_current(name);
         return Ok(outcome.with_note("the modprobe of BusyBox ignores `install` commands: install kmod"));
     }
+
     let outcome = Outcome::pass_if(blocking_line.is_some())
         .with_current(name)
         .with_expected(format!("install {name} /bin/false"));
@@ -111,6 +117,7 @@ fn find_builtin_list(name: &str, facts: &Facts) -> Result<Option<String>, String
             return Ok(Some(path));
         }
     }
+
     Ok(None)
 }
 

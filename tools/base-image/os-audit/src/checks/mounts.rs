@@ -38,6 +38,7 @@ pub(super) fn check(path: &str, options: &[String], facts: &Facts) -> Result<Out
         let unit = unit_mount(path, mounts.iter().any(|mount| is_at_path(&mount)), facts)?;
         mounts.extend(unit);
     }
+
     // A later mount hides earlier ones at the same path.
     let built_in_mount = if mounts.is_empty() { None } else { built_in_mount(path, facts) };
     let Some(mount) = mounts.iter().rfind(is_at_path).or(built_in_mount.as_ref()) else {
@@ -53,6 +54,7 @@ pub(super) fn check(path: &str, options: &[String], facts: &Facts) -> Result<Out
         };
         return Ok(outcome.at(&other_mount.file, None).with_expected(expected_options));
     };
+
     let missing_options: Vec<_> =
         options.iter().filter(|option| !fstab::has_option(&mount.options, option)).cloned().collect();
     let outcome = Outcome::pass_if(missing_options.is_empty())
@@ -63,11 +65,13 @@ pub(super) fn check(path: &str, options: &[String], facts: &Facts) -> Result<Out
         let enclosing_mounts = mounts.iter().filter(|mount| hardening::is_within(store, &mount.target));
         enclosing_mounts.max_by_key(|mount| mount.target.len()).is_some_and(|mount| is_at_path(&mount))
     };
+
     if !missing_options.is_empty()
         && let Some(store) = facts.system.pod_data.stores.iter().find(is_on_this_mount)
     {
         return Ok(outcome.with_note(format!("the option would also restrict the containers in {store}")));
     }
+
     let remedy = Remedy::Mount { path: path.to_owned(), options: missing_options };
     Ok(outcome.with_remedy((mount.file == FSTAB).then_some(remedy)))
 }
@@ -92,6 +96,7 @@ fn unit_mount(path: &str, is_in_fstab: bool, facts: &Facts) -> Result<Option<Mou
     if !is_in_fstab && !services::is_enabled(&unit, facts)? {
         return Ok(None);
     }
+
     let unit_file =
         init::unit_file(facts.system, &unit).filter(|file| !is_in_fstab || file.starts_with("/etc/"));
     let mount_at = |file: &str, line, options: &str| Mount {
@@ -100,6 +105,7 @@ fn unit_mount(path: &str, is_in_fstab: bool, facts: &Facts) -> Result<Option<Mou
         target: path.to_owned(),
         options: options.trim().to_owned(),
     };
+
     let mut mount = unit_file.as_ref().map(|file| mount_at(file, None, ""));
     for file in unit_file.into_iter().chain(init::unit_drop_ins(facts.system, &unit)) {
         for (number, line) in (1..).zip(facts.system.read_text(&file)?.unwrap_or_default().lines()) {

@@ -48,6 +48,7 @@ pub(super) fn check_installed(
     } else {
         "not installed".to_owned()
     };
+
     let current_state = installed_package
         .map_or_else(|| "not installed".to_owned(), |(name, version)| format!("{name} {version}"));
     Ok(Outcome::pass_if(installed_package.is_some() == should_be_installed)
@@ -67,9 +68,11 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
             files.push((path.clone(), File::new(format, facts.system.read_text(&path)?.unwrap_or_default())));
         }
     }
+
     if !facts.system.exists("/etc/apt") {
         return Ok(vec![Outcome::not_applicable("apt is not used here")]);
     }
+
     let sources: Vec<(&str, Source)> = files
         .iter()
         .flat_map(|(path, file)| file.sources().into_iter().map(|source| (path.as_str(), source)))
@@ -78,6 +81,7 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
     let with_location = |outcome: Outcome, path: &str, source: &Source| {
         outcome.at(path, Some(source.line)).with_current(source.uris.join(" "))
     };
+
     // Debian's unstable has the code name of the next release, no version, and no security suite.
     let is_unstable = |suite: &String| ["sid", "unstable"].contains(&suite.as_str());
     let is_rolling = || {
@@ -123,6 +127,7 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
             let own_archives = own_archives(enabled_sources.clone().map(|(_, source)| source), &codename);
             let mismatches =
                 enabled_sources.filter(|(_, source)| is_other_release(source, &codename, &own_archives));
+
             mismatches
                 .map(|(path, source)| {
                     Outcome::pass_if(false)
@@ -172,6 +177,7 @@ fn is_other_release(source: &Source, codename: &str, own_archives: &BTreeSet<&st
         is_official
             || has_distro_key(source).unwrap_or(own_archives.contains(uri) || (may_be_mirror && is_release))
     };
+
     let mut other_releases =
         source.suites.iter().map(|suite| release_of(suite)).filter(|release| *release != codename);
     source.types.iter().any(|kind| kind == "deb")
@@ -188,6 +194,7 @@ fn check_security_source(sources: &[(&str, Source)], facts: &Facts) -> Result<Ou
     let Some(codename) = os.codename else {
         return Ok(Outcome::not_applicable("the release has no code name"));
     };
+
     // Debian called it `buster/updates` before bullseye.
     let security_suites =
         [format!("{codename}-security"), format!("{codename}/updates"), "stable-security".to_owned()];
@@ -196,6 +203,7 @@ fn check_security_source(sources: &[(&str, Source)], facts: &Facts) -> Result<Ou
         has_binaries && source.suites.iter().any(|suite| security_suites.contains(suite))
     };
     let security_source = sources.iter().find(|(_, source)| source.enabled && is_security_source(source));
+
     Ok(match security_source {
         Some((path, source)) => {
             Outcome::pass_if(true).at(*path, Some(source.line)).with_current(source.suites.join(" "))
@@ -227,11 +235,13 @@ mod tests {
         let deb822_path = "etc/apt/sources.list.d/debian.sources";
         let main_source = "deb http://deb.debian.org/debian bookworm main\n";
         assert_eq!(check(list_path, main_source, AptSourceCheck::Security), [(Status::Fail, None)]);
+
         let with_security = format!("{main_source}deb http://security.debian.org/ bookworm-security main\n");
         assert_eq!(check(list_path, &with_security, AptSourceCheck::Security), [(Status::Pass, Some(2))]);
         let disabled_source =
             "Types: deb\nURIs: http://x/\nSuites: bookworm-security\nComponents: main\nEnabled: no\n";
         assert_eq!(check(deb822_path, disabled_source, AptSourceCheck::Security), [(Status::Fail, None)]);
+
         assert_eq!(
             check(
                 list_path,
@@ -276,11 +286,13 @@ mod tests {
             temp_system(&[("usr/lib/apk/db/installed", "P:telnet\nV:1-r0\n\n"), ("lib@", "usr/lib")]);
         let facts = Facts::new(&alpine, SystemTime::now());
         assert_eq!(check_installed(&["telnet".into()], false, &facts).unwrap().status, Status::Fail);
+
         let (dir, _) = temp_system(&[("var/lib/rpm/.keep", "")]);
         let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../lib/logic/image-packages/tests/rpm");
         for name in ["rpmdb.sqlite", "rpmdb.sqlite-wal"] {
             std::fs::copy(format!("{fixtures}/{name}"), dir.path().join("var/lib/rpm").join(name)).unwrap();
         }
+
         let rpm = crate::system::System::from_tree(dir.path()).unwrap();
         let facts = Facts::new(&rpm, SystemTime::now());
         let versions = ["big", "late", "none"]

@@ -32,21 +32,25 @@ impl AccessChange {
         if !facts.has_real_owners() {
             return None;
         }
+
         let accounts = facts.accounts().ok()?;
         let user = |id| accounts.users.iter().find(|user| user.uid == id && id != 0).map(|user| &user.name);
         let group =
             |id| accounts.groups.iter().find(|group| group.gid == id && id != 0).map(|group| &group.name);
+
         if let Some(reason) =
             rule.owner.is_none().then(|| home_blocker(path, resolved, node, facts)).flatten()
         {
             return Some(reason);
         }
+
         // The remaining files are secrets that only root may read.
         let may_have_readers =
             rule.mode & 0o004 != 0 || SERVICE_DIRECTORIES.iter().any(|directory| is_within(path, directory));
         if !may_have_readers || self.mode & 0o004 != 0 {
             return None;
         }
+
         let owner = user(node.owner.0).filter(|name| self.owner.as_ref().is_some_and(|owner| owner != *name));
         let keeps_group = self.group.is_none() && self.mode & 0o050 != 0;
         let own_group = group(node.owner.1).filter(|_| node.mode & 0o050 != 0 && !keeps_group);
@@ -71,6 +75,7 @@ fn home_blocker(path: &str, resolved: &str, node: &Node, facts: &Facts) -> Optio
     let users = &facts.accounts().ok()?.users;
     let mut home_users = users.iter().filter(|user| user.home != "/" && is_within(path, &user.home));
     let user = home_users.clone().find(|user| user.uid != 0)?;
+
     if home_users.any(|user| user.uid == node.owner.0) {
         None
     } else if !is_within(resolved, &facts.system.resolve(&user.home)?) {
@@ -92,6 +97,7 @@ pub(super) fn initial_content(path: &str, facts: &Facts) -> Result<String, Strin
         "/etc/at.allow" => &["/var/spool/cron/atjobs", "/var/spool/atjobs", "/var/spool/at"],
         _ => return Ok(String::new()),
     };
+
     let users = &facts.accounts()?.users;
     let denied = facts.system.read_text(&path.replace(".allow", ".deny"))?.unwrap_or_default();
     let jobs = spools.iter().flat_map(|spool| facts.system.glob(&format!("{spool}/*")));
@@ -103,6 +109,7 @@ pub(super) fn initial_content(path: &str, facts: &Facts) -> Result<String, Strin
             .iter()
             .find(|user| if path == "/etc/at.allow" { user.uid == node.owner.0 } else { user.name == name })
     });
+
     let names: BTreeSet<_> = owners.filter(|user| user.uid != 0).map(|user| user.name.as_str()).collect();
     Ok(names
         .into_iter()

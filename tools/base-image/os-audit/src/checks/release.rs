@@ -26,12 +26,14 @@ pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
     if let Some(end) = support_end.map(|end| end.trim_matches(['"', '\'', ' '])) {
         return Ok(check_eol_dates(&name, &[("its end", end)], facts.now).at(os_release_path, None));
     }
+
     if let Some(end) = scheduled_end(&os) {
         return Ok(check_eol_dates(&name, &[("scheduled end", &end)], facts.now));
     }
     if os.id == "alpine" && os.version.as_ref().is_some_and(|version| version.contains('_')) {
         return Ok(Outcome::not_applicable("edge is not a release"));
     }
+
     let file = format!("{DISTRO_INFO_DIR}/{}.csv", os.id);
     // An ID with a slash is not a distribution name, and must not become a path on this host.
     let host_table = if os.id.contains('/') { None } else { fs::read_to_string(&file).ok() };
@@ -41,6 +43,7 @@ pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
             "no end-of-life date known for {name}; distro-info-data covers Debian and Ubuntu"
         ));
     }
+
     // A table that predates the release lacks its row, or its dates.
     let codename = os.codename.as_deref().unwrap_or_default();
     let mut candidates = tables.iter().filter_map(|table| eol_dates(table, codename));
@@ -142,6 +145,7 @@ mod tests {
                      15,Duke,duke,2027-01-01\n";
         let dates = eol_dates(table, "bookworm").unwrap();
         let dates: Vec<_> = dates.iter().map(|(name, end)| (name.as_str(), end.as_str())).collect();
+
         // 2026-06-10, a day later, and 2028-07-01.
         let status =
             [20614, 20615, 21366].map(|number| check_eol_dates("debian 12", &dates, day(number)).status);

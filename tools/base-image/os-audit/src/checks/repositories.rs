@@ -27,13 +27,16 @@ pub(super) fn check_rpm_signatures(facts: &Facts) -> Result<Vec<Outcome>, String
     for directory in repo_dirs.split([',', ' ', '\n']).filter(|directory| !directory.is_empty()) {
         repos.extend(read_sections(system, &format!("{directory}/*.repo"))?);
     }
+
     let is_enabled = |repo: &&Section| inherited_flag(repo, main, "enabled").is_none_or(|(is_on, _)| is_on);
     let mut outcomes: Vec<_> =
         repos.iter().filter(is_enabled).map(|repo| check_gpgcheck(repo, main, false)).collect();
+
     // Without repositories, [main] decides for those that are added later.
     if outcomes.is_empty() {
         outcomes.extend(main.map(|main| check_gpgcheck(main, None, false)));
     }
+
     let zypper_repos = read_sections(system, "/etc/zypp/repos.d/*.repo")?;
     let zypper_repos = zypper_repos.iter().filter(|(_, repo)| repo.is_enabled());
     outcomes.extend(zypper_repos.map(|repo| check_gpgcheck(repo, None, true)));
@@ -91,6 +94,7 @@ pub(super) fn check_apk_release(facts: &Facts) -> Result<Vec<Outcome>, String> {
     let Some(text) = facts.system.read_text(APK_REPOSITORIES)? else {
         return Ok(vec![Outcome::not_applicable("apk is not used here")]);
     };
+
     let os = init::os_release(facts.system)?.filter(|os| os.id == "alpine");
     let Some(minor) = os.as_ref().and_then(super::release::alpine_minor_version) else {
         return Ok(vec![Outcome::not_applicable("not a stable release of Alpine")]);
@@ -109,6 +113,7 @@ pub(super) fn check_apk_release(facts: &Facts) -> Result<Vec<Outcome>, String> {
             if is_alpine && branch != own_branch { Some(violation.with_expected(&own_branch)) } else { None }
         })
         .collect();
+
     Ok(if violations.is_empty() {
         vec![Outcome::pass_if(true).at(APK_REPOSITORIES, None)]
     } else {

@@ -41,11 +41,13 @@ pub(super) fn check(units: &[String], desired: ServiceState, facts: &Facts) -> R
     {
         return Ok(vec![check_inittab(facts.system)?]);
     }
+
     let mut outcomes = Vec::new();
     for unit in units {
         let state = unit_state(unit, facts)?;
         let remedy = Remedy::Mask { unit: unit.clone() };
         let label = if state == UnitState::Masked { "masked" } else { "disabled" };
+
         outcomes.push(match &state {
             UnitState::Missing => continue,
             UnitState::Enabled(enabled_by) => {
@@ -71,6 +73,7 @@ pub(super) fn check(units: &[String], desired: ServiceState, facts: &Facts) -> R
                 .with_expected(if should_be_enabled { "enabled" } else { "not enabled" }),
         });
     }
+
     let names = units.join(" or ");
     Ok(match (should_be_enabled, !outcomes.is_empty()) {
         (true, false) => {
@@ -141,12 +144,14 @@ fn openrc_state(unit: &str, system: &System) -> UnitState {
 fn systemd_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
     let system = facts.system;
     let is_mask = |path: &str| system.read_link(path).is_some_and(|target| target.ends_with("/dev/null"));
+
     // The first directory that has the unit decides.
     let mut paths = UNIT_DIRECTORIES.iter().map(|directory| format!("{directory}/{unit}"));
     let file = paths.find(|path| is_mask(path) || system.exists(path));
     if file.as_deref().is_some_and(is_mask) {
         return Ok(UnitState::Masked);
     }
+
     let init_script = format!("/etc/init.d/{}", unit.trim_end_matches(".service"));
     let Some(file) = file else {
         if !system.exists(&init_script) {
@@ -159,9 +164,11 @@ fn systemd_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
             .find(|link| link.rsplit('/').next().is_some_and(|last| last.get(3..) == Some(name)));
         return Ok(link.map_or(UnitState::Disabled, UnitState::Enabled));
     };
+
     if let Some(link) = facts.enabling_link(unit) {
         return Ok(UnitState::Enabled(link.clone()));
     }
+
     // On first boot, systemd enables units according to the presets (machine-id(5)).
     let is_first_boot = !system.is_running()
         && match system.read_text("/etc/machine-id")? {
@@ -170,6 +177,7 @@ fn systemd_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
             }
             Some(text) => text.trim() == "uninitialized",
         };
+
     let is_installable =
         || Ok::<_, String>(system.read_text(&file)?.is_some_and(|text| text.contains("[Install]")));
     if is_first_boot
@@ -198,6 +206,7 @@ fn enabling_preset(unit: &str, system: &System) -> Result<Option<String>, String
             }
         }
     }
+
     Ok(Some("/usr/lib/systemd/system-preset".to_owned()))
 }
 
@@ -259,12 +268,14 @@ mod tests {
             ("etc/rc2.d/S01old@", "../init.d/old"),
             ("etc/machine-id", ""),
         ];
+
         let states = |files: &[(&str, &str)]| {
             let (_dir, system) = temp_system(files);
             ["a", "b", "c", "d", "old", "none"].map(|name| {
                 unit_state(&format!("{name}.service"), &Facts::new(&system, SystemTime::now())).unwrap()
             })
         };
+
         let wants_link = "/etc/systemd/system/multi-user.target.wants/a.service";
         let enabled_by = |path: &str| UnitState::Enabled(path.to_owned());
         let script = enabled_by("/etc/rc2.d/S01old");
@@ -279,6 +290,7 @@ mod tests {
                 UnitState::Missing
             ]
         );
+
         // Without a machine-id file this is the first boot. Masked units stay masked.
         let mut first_boot = files.to_vec();
         first_boot.retain(|(path, _)| !path.ends_with("wants/a.service@") && *path != "etc/machine-id");

@@ -20,6 +20,7 @@ pub(super) fn check(rule: &SettingRule, facts: &Facts) -> Result<Vec<Outcome>, S
         value,
         accepted: Some(rule.value.accepted_values()),
     });
+
     let check_setting = |setting: ConfigValue| {
         check_value(&rule.value, Some(&setting.text), None).at(setting.file, Some(setting.line))
     };
@@ -40,6 +41,7 @@ pub(super) fn check(rule: &SettingRule, facts: &Facts) -> Result<Vec<Outcome>, S
             outcomes.push(key.read(facts.system)?.map_or_else(default, check_setting).with_remedy(remedy));
         }
     }
+
     let note = format!("this overrides {}", rule.file);
     outcomes.extend(overrides.values.into_iter().map(|setting| check_setting(setting).with_note(&note)));
     Ok(super::files::violations_or_first(outcomes))
@@ -50,6 +52,7 @@ pub(super) fn check_forbidden_words(rule: &ForbiddenWords, facts: &Facts) -> Res
     if paths.is_empty() {
         return Ok(vec![Outcome::not_applicable(format!("no {}", rule.paths.join(" or ")))]);
     }
+
     let mut violations = Vec::new();
     for path in paths {
         let file_text = facts.system.read_text(&path)?.unwrap_or_default();
@@ -70,6 +73,7 @@ pub(super) fn check_forbidden_words(rule: &ForbiddenWords, facts: &Facts) -> Res
             }
         }
     }
+
     Ok(if violations.is_empty() { vec![Outcome::pass_if(true)] } else { violations })
 }
 
@@ -95,6 +99,7 @@ mod tests {
             ("etc/apt/apt.conf.d/10a.bak", "APT::Get::AllowUnauthenticated \"false\";\n"),
             ("etc/login.defs", "UMASK\t022\n#UMASK 027\n"),
         ]);
+
         let facts = Facts::new(&system, SystemTime::now());
         let evaluate = |file: &str, format, section: Option<&str>, key: &str, accepted: &str| {
             let value = ValueConstraint { any_of: vec![accepted.into()], ..ValueConstraint::default() };
@@ -105,6 +110,7 @@ mod tests {
                 check(&SettingRule { file, format, section, key, value }, &facts).unwrap().remove(0);
             (outcome.status, outcome.line)
         };
+
         let coredump = ("/etc/systemd/coredump.conf", SettingSyntax::Equals, Some("Coredump"));
         assert_eq!(evaluate(coredump.0, coredump.1, coredump.2, "Storage", "none"), (Status::Pass, Some(5)));
         let apt_key = "APT::Get::AllowUnauthenticated";

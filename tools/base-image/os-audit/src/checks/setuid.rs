@@ -71,6 +71,7 @@ fn read_packaged_files(
             files.get_or_insert_default().extend(listed.ok_or(format!("{path}: a damaged rpm database"))?);
         }
     }
+
     Ok(files)
 }
 
@@ -87,6 +88,7 @@ fn dpkg_files(names: &BTreeSet<String>, system: &System) -> Result<Option<Vec<(S
                 .map(|path| (path.to_owned(), PRIVILEGE_BITS)),
         );
     }
+
     Ok(if lists.is_empty() { None } else { Some(files) })
 }
 
@@ -108,6 +110,7 @@ fn apk_files(database: &str) -> Vec<(String, u32)> {
             _ => {}
         }
     }
+
     files
 }
 

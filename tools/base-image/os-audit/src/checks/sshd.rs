@@ -24,11 +24,13 @@ pub(super) fn check(
         }
         return Ok(vec![Outcome::not_applicable("there is no SSH daemon")]);
     };
+
     let daemon = daemon?;
     let lowercase_keyword = keyword.to_lowercase();
     if lowercase_keyword == "usepam" && !daemon.config.has_pam {
         return Ok(vec![Outcome::not_applicable("this sshd is built without PAM")]);
     }
+
     let line = sshd::effective(&daemon.config.directives, &lowercase_keyword);
     let default_for = |version| {
         expected.default_value.as_deref().or_else(|| sshd::default_value(&lowercase_keyword, version))
@@ -41,6 +43,7 @@ pub(super) fn check(
         }
         None => None,
     };
+
     let default_value = default_value.or_else(|| {
         if expected.forbidden_items.is_empty() {
             None
@@ -48,6 +51,7 @@ pub(super) fn check(
             Some(weak_default_algorithms(&lowercase_keyword, daemon.version))
         }
     });
+
     // Before OpenSSH 8.7, the older keyword switches the method on again.
     let is_overridden = lowercase_keyword == "kbdinteractiveauthentication"
         && daemon.version.is_some_and(|version| version < (8, 7));
@@ -55,6 +59,7 @@ pub(super) fn check(
     let accepted = Some(expected.accepted_values());
     let remedy =
         expected.target_value().map(|value| Remedy::Sshd { keyword: keyword.to_owned(), value, accepted });
+
     // os-harden edits only the default configuration, and no file overrides the command line.
     let is_option = line.is_some_and(|line| daemon.config.is_option(line));
     let remedy =
@@ -75,6 +80,7 @@ pub(super) fn check(
         }
         .at(&line.file, Some(line.line_number));
     }
+
     // sshd validates the lines that an earlier one overrides, too.
     let invalid_line =
         daemon.config.directives.iter().find(|line| line.keyword == lowercase_keyword && !is_valid(line));
@@ -87,6 +93,7 @@ pub(super) fn check(
             outcome.with_expected(expected.describe()).with_note("sshd does not start with this value"),
         ]);
     }
+
     let mut outcomes = vec![outcome];
     // An exception in a `Match` block is deliberate, so it gets a warning and no remedy.
     let exceptions = daemon
@@ -119,6 +126,7 @@ fn is_valid(line: &sshd::Directive) -> bool {
         "permituserenvironment" => return true,
         _ => &[],
     };
+
     match sshd::default_value(&line.keyword, (99, 0)) {
         Some("yes" | "no" | "prohibit-password") => {
             ["yes", "no"].iter().chain(other_values).any(|word| *word == value)
@@ -147,6 +155,7 @@ mod tests {
             ("etc/ssh/sshd_config.d/b.conf", "PermitRootLogin yes\n"),
             ("etc/ssh/sshd_config.d/a.conf", "PermitRootLogin no\n"),
         ]);
+
         let expected = ValueConstraint {
             any_of: accepted.iter().map(|&value| value.into()).collect(),
             ..ValueConstraint::default()

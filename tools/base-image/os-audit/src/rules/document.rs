@@ -51,6 +51,7 @@ fn parse_document(root: &Field) -> Option<Vec<Rule>> {
     let stig = keys.optional_or("stig", "STIG".to_owned(), Field::text);
     let rules = keys.required("rules", |field| field.list(|rule| parse_rule(rule, &cis, &stig)));
     keys.finish();
+
     let rules = rules?;
     let mut ids = BTreeSet::new();
     for rule in &rules {
@@ -78,10 +79,12 @@ fn parse_rule(field: &Field, cis: &str, stig: &str) -> Option<Rule> {
             ("critical", Severity::Critical),
         ])
     });
+
     let rationale: Option<String> = keys.required("why", Field::text);
     let mut standards = Vec::new();
     standards.extend(keys.optional("cis", Field::text).map(|number| format!("{cis} {number}")));
     standards.extend(keys.optional("stig", Field::text).map(|number| format!("{stig} {number}")));
+
     let rule = Rule {
         id: id.unwrap_or_default(),
         profiles,
@@ -159,6 +162,7 @@ fn parse_check(keys: &mut MappingReader, rule: &Field) -> Option<Check> {
         ("sources", parse_sources),
         ("release", |field| field.boolean().map(|_| Check::Release)),
     ];
+
     let mut present_checks =
         CHECK_PARSERS.iter().filter_map(|(key, parser)| keys.get(key).map(|field| (field, parser)));
     let Some((field, parser)) = present_checks.next() else {
@@ -169,6 +173,7 @@ fn parse_check(keys: &mut MappingReader, rule: &Field) -> Option<Check> {
     if let Some((second_check, _)) = present_checks.next() {
         second_check.report("a rule can only check one thing: split it");
     }
+
     parser(&field)
 }
 
@@ -294,6 +299,7 @@ fn parse_setting(field: &Field) -> Option<Check> {
             ("apt", SettingSyntax::Apt),
         ])
     });
+
     let section = keys.optional("section", Field::text);
     let key = keys.required("key", Field::text);
     let constraint = parse_constraint(&mut keys, key.as_deref());

@@ -91,6 +91,7 @@ impl System {
             busy_threads: 0,
             local_devices: HashSet::from([device]),
         };
+
         self.pod_data = PodData::find(&Disk { root });
         let stores = &self.pod_data.stores;
         let walk = Walk {
@@ -101,6 +102,7 @@ impl System {
             queue: Mutex::new(queue),
             queue_changed: Condvar::new(),
         };
+
         let walk_results = Mutex::new(Vec::new());
         let thread_count = thread::available_parallelism().map_or(1, usize::from).min(4);
         thread::scope(|scope| {
@@ -111,12 +113,14 @@ impl System {
                 });
             }
         });
+
         let mut nodes = Vec::new();
         for walk_result in lock(&walk_results).drain(..) {
             nodes.push(walk_result.nodes);
             self.skipped_dirs.extend(walk_result.skipped_dirs);
             self.unreadable_dirs.extend(walk_result.unreadable_dirs);
         }
+
         self.nodes = nodes.into_iter().flatten().collect();
         self.skipped_dirs.extend(self.unreadable_dirs.iter().map(|directory| format!("/{directory}")));
         self.skipped_dirs.sort_unstable();
@@ -197,6 +201,7 @@ impl Walk<'_> {
                 return subdirectories;
             }
         };
+
         for entry in entries.flatten() {
             let path = directory.join(entry.file_name());
             let metadata = match entry.metadata() {
@@ -210,6 +215,7 @@ impl Walk<'_> {
                 }
                 Err(_) => continue,
             };
+
             let name = String::from_utf8_lossy(path.as_os_str().as_bytes()).into_owned();
             let kind = if metadata.is_dir() {
                 // Skip the directory's own entry too: its mode is set for the pods.
@@ -233,6 +239,7 @@ impl Walk<'_> {
             let owner = (metadata.uid(), metadata.gid());
             result.nodes.push((name, Node { kind, mode: metadata.mode() & 0o7777, owner }));
         }
+
         subdirectories
     }
 
@@ -270,6 +277,7 @@ fn open_without_symlinks(root: &Path, path: &Path) -> io::Result<File> {
     let options =
         OpenHow::new().flags(flags).resolve(ResolveFlag::RESOLVE_NO_SYMLINKS | ResolveFlag::RESOLVE_BENEATH);
     let root_dir = File::open(root)?;
+
     match openat2(&root_dir, path, options) {
         Ok(file) => Ok(File::from(file)),
         // `openat2` is unavailable before Linux 5.6 and in some sandboxes.

@@ -55,6 +55,7 @@ impl System {
             })?;
             Ok(entries)
         })?;
+
         let mut system = Self::new(AuditTargetKind::Image, None);
         for entries in layers {
             system.apply_layer(entries);
@@ -74,6 +75,7 @@ impl System {
                 _ => {}
             }
         }
+
         for (path, change) in entries {
             let node = match change {
                 LayerChange::Whiteout => continue,
@@ -83,9 +85,11 @@ impl System {
                     None => continue,
                 },
             };
+
             if !matches!(node.kind, NodeKind::Directory) {
                 self.clear_directory(&path);
             }
+
             // A layer need not have entries for the directories above its files.
             for (end, _) in path.rmatch_indices('/') {
                 if self.nodes.contains_key(&path[..end]) {

@@ -29,6 +29,7 @@ pub(super) fn sessions<'a>(host: &'a Host, account: &'a Account) -> Vec<Session<
     let default_session = Session::new(&host.sshd_config, &account.user.name, groups);
     let mut patterns = keys::source_patterns(host, account, &default_session);
     patterns.extend(super::pam::source_patterns(host));
+
     for line in &host.sshd_config {
         let conditions = parse_match_criteria(line.match_criteria.as_deref().unwrap_or_default()).into_iter();
         patterns
@@ -38,6 +39,7 @@ pub(super) fn sessions<'a>(host: &'a Host, account: &'a Account) -> Vec<Session<
                 .extend(line.value.split(' ').filter_map(|entry| Some(entry.rsplit_once('@')?.1.to_owned())));
         }
     }
+
     let examples = patterns
         .iter()
         .flat_map(|list| list.split(','))
@@ -51,6 +53,7 @@ pub(super) fn sessions<'a>(host: &'a Host, account: &'a Account) -> Vec<Session<
         groups: default_session.groups.clone(),
         ..default_session
     };
+
     clients
         .iter()
         .flat_map(|client| ports.iter().map(move |port| (client, port)))
@@ -125,6 +128,7 @@ impl<'a> Session<'a> {
                 Some(lines.iter().flat_map(|line| line.value.split(' ')).any(is_match))
             }
         };
+
         let is_user = |entry: &str| {
             let (user, clients) = entry.rsplit_once('@').unwrap_or((entry, "*"));
             matches_pattern(user, self.user) && self.client_matches(clients)
@@ -134,6 +138,7 @@ impl<'a> Session<'a> {
         {
             return Err("DenyUsers or DenyGroups names the account");
         }
+
         if is_listed("allowusers", &is_user) == Some(false)
             || is_listed("allowgroups", &is_group) == Some(false)
         {
@@ -145,6 +150,7 @@ impl<'a> Session<'a> {
         {
             return Err("RefuseConnection, MaxSessions or ChrootDirectory allows no shell on the host");
         }
+
         match self.optional_value("forcecommand") {
             Some(command) if ["sftp", "nologin", "false"].iter().any(|name| command.contains(name)) => {
                 Err("ForceCommand allows no shell")
@@ -191,6 +197,7 @@ fn parse_match_criteria(conditions: &str) -> Vec<(String, String)> {
             _ => criteria.push((word.to_lowercase(), String::new())),
         }
     }
+
     criteria
 }
 

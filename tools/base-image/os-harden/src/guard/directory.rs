@@ -18,6 +18,7 @@ pub(super) fn logins<'a>(host: &'a Host) -> Vec<(&'a str, Confidence)> {
     if !is_configured(host) || DIRECTORY_SERVICES.iter().any(|service| host.tree.masks_unit(service)) {
         return Vec::new();
     }
+
     let groups = host.sudoers.iter().flat_map(Sudoers::groups).collect();
     let session = Session::new(&host.sshd_config, "", groups);
     let has_command = keys::usable_command(host, &session, "authorizedkeyscommand")
@@ -38,6 +39,7 @@ fn is_configured(host: &Host) -> bool {
     let nsswitch_text = host.read_text("/etc/nsswitch.conf").unwrap_or_default();
     let line = nsswitch_text.lines().find_map(|line| line.trim().strip_prefix("passwd:")).unwrap_or_default();
     let sources = line.split('#').next().unwrap_or_default().split_whitespace();
+
     sources.filter(|word| !word.contains(['[', ']', '='])).any(|source| match source {
         // Red Hat systems list `sss` even if they have not joined a domain.
         "sss" => {

@@ -65,6 +65,7 @@ impl<'a> Host<'a> {
         } else {
             read_text("/etc/hostname")
         };
+
         let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let mut host = Self {
             tree,
@@ -77,6 +78,7 @@ impl<'a> Host<'a> {
             now: cli::rfc3339(now).to_string().chars().filter(char::is_ascii_digit).take(14).collect(),
             days_since_epoch: i64::try_from(seconds / 86400).unwrap_or(i64::MAX),
         };
+
         let name = name.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
         host.hostname = name.map(|name| host.name_for_sudo(name));
         host.sudoers = privilege::read_sudoers(&host);
@@ -156,6 +158,7 @@ impl<'a> Host<'a> {
         if !self.has_real_owners() {
             return None;
         }
+
         let path = self.tree.resolve(path)?;
         let home = self.tree.resolve(&user.home);
         let is_safe = |stat: Stat| {
@@ -171,6 +174,7 @@ impl<'a> Host<'a> {
                 break;
             }
         }
+
         None
     }
 

@@ -41,6 +41,7 @@ pub(super) fn find_credentials(
         reject(path, "RevokedKeys is missing, so sshd rejects all keys");
         return Vec::new();
     }
+
     let revocation_list = revocation_list.and_then(|(_, list)| list).unwrap_or_default();
     let mut credentials = Vec::new();
     let mut seen_keys = BTreeSet::new();
@@ -63,6 +64,7 @@ pub(super) fn find_credentials(
             }
         }
     }
+
     let has_principal = match session.optional_value("authorizedprincipalsfile") {
         Some(file) => {
             let principals = authorized_keys::parse_principals(
@@ -72,6 +74,7 @@ pub(super) fn find_credentials(
         }
         None => session.optional_value("authorizedprincipalscommand").is_none(),
     };
+
     let has_principal =
         has_principal || usable_command(host, session, "authorizedprincipalscommand").is_some();
     let is_for_local_users = |command: &str| !DIRECTORY_COMMANDS.iter().any(|name| command.contains(name));
@@ -80,6 +83,7 @@ pub(super) fn find_credentials(
     {
         credentials.push(Credential { confidence: Confidence::Unverified, file: None });
     }
+
     credentials.sort_by_key(|credential| std::cmp::Reverse(credential.confidence));
     credentials
 }

@@ -36,6 +36,7 @@ pub(super) fn check_admission(
         Expiry::Password if account.has_password() => Confidence::Doubtful,
         _ => return Err("the password has expired, which PAM also enforces for keys"),
     };
+
     let mut may_be_skipped = false;
     for line in read_stack(host, "sshd", "account") {
         let control = line.control.as_str();
@@ -57,6 +58,7 @@ pub(super) fn check_admission(
             confidence = confidence.min(Confidence::Unverified);
         }
     }
+
     Ok(confidence)
 }
 
@@ -72,9 +74,11 @@ fn access_rules(host: &Host) -> Vec<[String; 3]> {
     };
     let access_conf_texts =
         patterns.iter().flat_map(|pattern| host.tree.glob(pattern)).filter_map(|path| host.read_text(&path));
+
     let parse_rule = |line: &str| {
         line.splitn(3, ':').map(|field| field.trim().to_owned()).collect::<Vec<_>>().try_into().ok()
     };
+
     access_conf_texts
         .flat_map(|text| {
             text.lines()

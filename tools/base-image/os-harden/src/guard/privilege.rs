@@ -37,6 +37,7 @@ pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
         None if host.has_programs() => return Some(Sudoers::default()),
         None => (String::new(), "%sudo, %wheel, %admin ALL=(ALL) ALL\n@includedir /etc/sudoers.d".to_owned()),
     };
+
     let short_name = host.hostname.as_deref().and_then(|name| name.split('.').next()).unwrap_or_default();
     Some(Sudoers::parse(&path, &sudoers_text, &mut |include| match include {
         Include::File(path) => read_policy_file(path.replace("%h", short_name)).into_iter().collect(),
@@ -62,6 +63,7 @@ pub(super) fn find_privilege(
     if account.user.uid == 0 {
         return Some(Privilege { confidence: Confidence::Certain, needs_terminal: false });
     }
+
     let root_password =
         || host.accounts().find(|root| root.user.uid == 0).and_then(|root| host.password_confidence(&root));
     let granted_privilege = sudo_or_doas_grant(host, account).and_then(|(grant, confidence)| {
@@ -77,17 +79,20 @@ pub(super) fn find_privilege(
             Password::Own => host.password_confidence(account),
             Password::Root => root_password(),
         };
+
         if password_confidence.is_none() {
             rejections.insert(format!(
                 "{}: sudo or doas would ask for a password that is not set",
                 account.user.name
             ));
         }
+
         Some(Privilege {
             confidence: password_confidence?.min(confidence),
             needs_terminal: grant.needs_terminal,
         })
     });
+
     granted_privilege.or_else(|| {
         root_password().filter(|_| account.user.uid >= FIRST_USER_ID && may_run_su(host, account))?;
         let confidence = if should_count_su { Confidence::Unverified } else { Confidence::Doubtful };
@@ -104,6 +109,7 @@ fn sudo_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
     if !may_run(host, account, "sudo") {
         return None;
     }
+
     let Some(sudoers) = &host.sudoers else {
         let grant = Grant { password: Password::None, needs_terminal: false };
         return if ADMINISTRATOR_GROUPS.iter().any(|group| account.is_in_group(group)) {
@@ -112,6 +118,7 @@ fn sudo_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
             None
         };
     };
+
     let user = account.user;
     let caller = Caller {
         name: &user.name,
@@ -121,6 +128,7 @@ fn sudo_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
         now: &host.now,
         should_match_unresolved: false,
     };
+
     let certain_grant = sudoers.root_access(&caller).map(|grant| (grant, Confidence::Certain));
     certain_grant.or_else(|| {
         Some((
@@ -145,6 +153,7 @@ fn doas_grant(host: &Host, account: &Account) -> Option<Grant> {
         };
         rule.last().is_some_and(is_caller) && matches!(target, [] | ["as", "root"]) && !rule.contains(&"cmd")
     })?;
+
     let password = if rule.contains(&"nopass") { Password::None } else { Password::Own };
     if rule[0] != "permit" || !may_run(host, account, "doas") {
         return None;
@@ -160,6 +169,7 @@ fn may_run_su(host: &Host, account: &Account) -> bool {
             && line.contains("pam_wheel.so")
             && !line.contains("deny")
     };
+
     let is_member = |line: &str| match line.split_whitespace().find_map(|word| word.strip_prefix("group=")) {
         Some(group) => account.is_in_group(group),
         None => account.is_in_group("wheel") || account.is_in_group("root"),

@@ -25,6 +25,7 @@ fn verdict(files: &[(&str, &str)], config: &str, change: &str) -> Verdict {
         ("etc/sudoers", "%sudo ALL=(ALL) ALL\n"),
         ("etc/ssh/sshd_config", config),
     ];
+
     for (path, text) in base_files.iter().chain(files) {
         let path = root.path().join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -33,6 +34,7 @@ fn verdict(files: &[(&str, &str)], config: &str, change: &str) -> Verdict {
             fs::set_permissions(part, fs::Permissions::from_mode(0o755)).unwrap();
         }
     }
+
     let before =
         StagedSystem::open(&RootArgs { root: root.path().to_owned(), journal: None, host: None }).unwrap();
     let mut after = before.clone();
@@ -79,6 +81,7 @@ fn a_key_is_not_enough_where_a_second_factor_is_required() {
             .unwrap()
             .contains("AuthenticationMethods")
     );
+
     assert_eq!(
         verdict(&[ANNS_KEY], &format!("{two_factors} publickey,password"), disable_second_factor)
             .blocking_advice,
@@ -105,6 +108,7 @@ fn directory_users_need_keys_of_their_own() {
         let nsswitch = format!("passwd:\tfiles {source}\n");
         assert!(!allows_disabling_passwords(&[only_root, ("etc/nsswitch.conf", &nsswitch)], ""), "{source}");
     }
+
     let domain_files =
         [only_root, ("etc/nsswitch.conf", "passwd: sss files\n"), ("usr/bin/sss_ssh_authorizedkeys", "")];
     let command = "AuthorizedKeysCommand /usr/bin/sss_ssh_authorizedkeys\nAuthorizedKeysCommandUser nobody\n";

@@ -22,6 +22,7 @@ impl Manifest<'_, '_> {
             let expected_encap =
                 expected_encap.filter(|_| !is_ipv6 || self.pod_cidr(Some(Family::V6)).is_some());
             let want = expected_encap.map(|encap| encap_name(encap).to_owned());
+
             let Some(encap) = config.encap else {
                 let reason = "IP in IP and VXLAN are both on, or one has a value that Calico does not know";
                 let reference = Some(IPPOOL_REFERENCE.to_owned());
@@ -35,6 +36,7 @@ impl Manifest<'_, '_> {
                 });
                 continue;
             };
+
             if self.has_external_pool(encap) {
                 let reason = "the encapsulation is set in the pool, which this file does not create";
                 let fix = Some("kubectl get ippools -o yaml shows it".to_owned());
@@ -46,6 +48,7 @@ impl Manifest<'_, '_> {
                 });
                 continue;
             }
+
             if expected_encap.is_some_and(|expected_encap| expected_encap != encap) {
                 let current_encap = Some(encap_name(encap).to_owned());
                 let fix = Some(SET_COMMAND.to_owned());
@@ -57,8 +60,10 @@ impl Manifest<'_, '_> {
                     ..self.fail(config.setting, "encap", reason)
                 });
             }
+
             findings.extend(self.check_backend(encap));
         }
+
         findings
     }
 
@@ -81,6 +86,7 @@ impl Manifest<'_, '_> {
             }
             _ => ("bird", "calico_backend: bird, with -bird-live and -bird-ready in the probes; or VXLAN"),
         };
+
         let reason = format!(
             "{} needs routes between nodes, and without BGP nothing distributes them",
             encap_name(encap)
@@ -92,6 +98,7 @@ impl Manifest<'_, '_> {
         if !needs_bgp {
             return None;
         }
+
         Some(Finding { severity, want, fix, ..self.fail(non_bgp_backend, "backend", reason) })
     }
 }

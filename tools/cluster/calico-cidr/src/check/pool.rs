@@ -51,6 +51,7 @@ impl Manifest<'_, '_> {
             (None, Error::HostBits { network, .. }) => Some(network.to_string()),
             (None, _) => None,
         };
+
         let reference = Some("projectcalico/node#193".to_owned());
         Finding {
             severity: Severity::Critical,
@@ -77,11 +78,13 @@ impl Manifest<'_, '_> {
             let reference = Some("Calico: CALICO_IPV4POOL_CIDR".to_owned());
             findings.push(Finding { want: want.clone(), fix, reference, ..finding });
         }
+
         if cidr.family() == Family::V6 && want.is_none() && self.pod_cidr(Some(Family::V4)).is_some() {
             let reason = "the manifest has an IPv6 pool, but the platform has no network.pod_cidr6";
             let fix = Some("start again from the original manifest, or set network.pod_cidr6".to_owned());
             findings.push(Finding { fix, ..self.fail(setting, "family", reason) });
         }
+
         for (path, network) in self.other_networks() {
             if cidr.overlaps(&network) {
                 let reason = format!("it overlaps {path} {network}");
@@ -93,6 +96,7 @@ impl Manifest<'_, '_> {
                 });
             }
         }
+
         let earlier_settings =
             self.settings.iter().take_while(|candidate| !std::ptr::eq(*candidate, setting));
         for pool in earlier_settings
@@ -111,6 +115,7 @@ impl Manifest<'_, '_> {
                 });
             }
         }
+
         if let Some(range) = values::cidr::reserved_ranges().find(|range| range.cidr.overlaps(cidr)) {
             let reason = format!("it overlaps {}, which is {}", range.cidr, range.purpose);
             let finding = if range.is_overlap_tolerable {
@@ -126,6 +131,7 @@ impl Manifest<'_, '_> {
             let reference = Some("RFC 1918, RFC 4193".to_owned());
             findings.push(Finding { want, reference, ..self.warn(setting, "private", reason) });
         }
+
         if let Some(limit) = limits::check_ip_pool(cidr, self.pool_block_size(setting)) {
             let reference = Some(limit.reference.to_owned());
             let fix = Some(limit.fix);

@@ -79,6 +79,7 @@ impl Part<Args> for Backup {
         let staging_path = staging.path().display().to_string();
         let fetch = Remote::system("cat").arg("--").arg(remote_path).timeout("2h");
         run.step(&host, &fetch.fan_options(&["--output-dir", &staging_path]))?;
+
         let fetched = format!("{staging_path}/{}.out", backup.host());
         let reply = run.try_local(&["etcd-check", "verify", &fetched])?;
         let copy: Verification = serde_json::from_str(&reply.text).unwrap_or_default();
@@ -103,6 +104,7 @@ fn save_on_any(run: &mut Run, hosts: &Hosts) -> Outcome<Hosted<EtcdBackup>> {
         .arg(Arg::literal(&dir))
         .args(["--keep", "1"])
         .timeout("45m");
+
     let mut failures = Vec::new();
     let mut status = 3;
     for (name, host) in hosts.one_by_one() {
@@ -121,6 +123,7 @@ fn save_on_any(run: &mut Run, hosts: &Hosts) -> Outcome<Hosted<EtcdBackup>> {
         failures.extend(records);
         run.report.message(format!("no backup from {name}"));
     }
+
     run.report.replay(&failures);
     Err(Stop::Status(status))
 }

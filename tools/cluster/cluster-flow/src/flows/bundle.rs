@@ -60,6 +60,7 @@ impl Part<Args> for Collect {
         if hosts.is_empty() {
             run.refuse_machines(&findings)?;
         }
+
         let document = redacted_document(run)?;
         run.work.write(&format!("bundle/{name}/platform.json"), document)?;
         let (collected, failed): (Vec<_>, Vec<_>) =
@@ -69,6 +70,7 @@ impl Part<Args> for Collect {
         if collected.is_empty() {
             return run.refuse(3, "no host is reachable");
         }
+
         let lines: String = findings.iter().map(|finding| finding.to_line() + "\n").collect();
         run.work.write(&format!("bundle/{name}/missing-hosts.ndjson"), lines)?;
         for result in &collected {
@@ -90,6 +92,7 @@ fn redacted_document(run: &mut Run) -> Outcome<String> {
         addon.get_mut("values").into_iter().for_each(mask_values);
         addon.get_mut("secret_values").into_iter().for_each(mask_values);
     }
+
     document.pointer_mut("/cluster/api_server/files").into_iter().for_each(mask_values);
     let document = run.work.write("platform.json", format!("{document}\n"))?;
     let script = run.work.write("redact.sh", SCRIPT)?;
@@ -121,6 +124,7 @@ fn collect(run: &mut Run, args: &Args, hosts: &Hosts) -> Outcome<Vec<HostResult>
         .arg(Arg::literal(socket))
         .timeout("5m")
         .fan_options(&["--quiet", "--output-dir", &run.work.path("archives")]);
+
     let reply = run.fan_out(hosts, &command)?;
     run.report.messages(&reply.messages);
     match reply.results()? {
@@ -148,6 +152,7 @@ fn unpack(run: &mut Run, bundle: &str, host: &str) -> Outcome {
     if run.try_local(&["tar", "-xzf", &archive, "--no-same-owner", "-C", &dir])?.status != 0 {
         return run.refuse(3, format!("the archive of {host} is damaged"));
     }
+
     fs::remove_file(archive).ok();
     let incomplete = fs::read(format!("{dir}/incomplete.txt")).unwrap_or_default();
     let incomplete = String::from_utf8_lossy(&incomplete);
@@ -155,6 +160,7 @@ fn unpack(run: &mut Run, bundle: &str, host: &str) -> Outcome {
     if !names.is_empty() {
         run.report.message(format!("{host}: not collected: {}", names.join(" ")));
     }
+
     // The other failures are diagnostics themselves. This status is that of timeout(1).
     for (name, _) in incomplete.lines().filter_map(|line| line.split_once(": status 124:")) {
         run.report_unchecked(

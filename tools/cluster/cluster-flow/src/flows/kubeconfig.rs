@@ -58,6 +58,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
         check_writable(&request.out)?;
         return run.run_parts(&mut request, &[&Issue]);
     }
+
     let verb = if run.is_plan() { Verb::Plan } else { Verb::Apply };
     let command = args.withdraw.map_or(Remote::standalone_step("access"), |user| {
         Remote::standalone_step("withdraw").arg(verb).arg("--").arg(Arg::literal(&user)).tolerating_findings()
@@ -95,6 +96,7 @@ impl Request {
                 "{name} is reserved, and its access could not be withdrawn; use --role cluster-admin instead"
             ));
         }
+
         // kubeadm splits --org at commas, ssh-fan expands braces, and a binding's name cannot hold / or %.
         let is_forbidden = |name: &&String| {
             name.starts_with('-') || name.contains(|c: char| c.is_control() || ",\"{}/%".contains(c))
@@ -104,11 +106,13 @@ impl Request {
         {
             return Err(format!("a name may not start with - or contain any of , \" {{ }} / %: {name}"));
         }
+
         if self.terms.minutes > MAX_VALIDITY_DAYS * MINUTES_PER_DAY {
             return Err(format!(
                 "--valid-for is at most {MAX_VALIDITY_DAYS}d, since a certificate cannot be revoked"
             ));
         }
+
         let is_other = |text: Vec<u8>| !text.is_empty() && !text.starts_with(self.header(run).as_bytes());
         if !self.terms.force && self.out.is_file() && fs::read(&self.out).map_or(true, is_other) {
             return Err(format!(
@@ -162,6 +166,7 @@ impl Part<Request> for Issue {
                 }
             }
         }
+
         Ok(issuer)
     }
 

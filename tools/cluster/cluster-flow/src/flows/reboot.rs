@@ -24,8 +24,10 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     if !run.options.trailing.is_empty() {
         return Err(usage_error(&run.flow, "cluster-reboot takes nothing after --").into());
     }
+
     run.give_notice("reboot every host of")?;
     run.roll_options.extend(args.drain.to_words());
+
     // node-roll itself can wait for a host that an interrupted run is rebooting; copying the commands cannot.
     let hosts = if run.options.commands.is_some() {
         let hosts = run.require_machines(&run.hosts().filter(Host::takes_part))?;
@@ -38,6 +40,7 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     if !hosts.control_planes().joined().is_empty() {
         run.check_authorities(&hosts)?;
     }
+
     run.run_parts(&mut args, &[&Reboot, &Traffic])
 }
 
@@ -74,10 +77,12 @@ fn roll(run: &mut Run, args: &Args, hosts: &Hosts, verb: Verb) -> Outcome {
         || NEEDS_REBOOT.to_owned(),
         |updates| format!("node-prep plan --host {{name}} --only packages,reboot --upgrade {updates}"),
     );
+
     // An apply resolves what the check finds, so only a plan prints it.
     if verb == Verb::Apply {
         check += if args.upgrade.is_some() { " --refresh >/dev/null" } else { " >/dev/null" };
     }
+
     let step = args.upgrade.as_ref().map(|updates| {
         Remote::command("node-prep", Verb::Apply)
             .args(["--host", "{name}", "--only", "packages", "--upgrade", updates])
@@ -92,6 +97,7 @@ fn roll(run: &mut Run, args: &Args, hosts: &Hosts, verb: Verb) -> Outcome {
     } else {
         roll.options(&["--reboot"])
     };
+
     if args.if_needed || args.upgrade.is_some() {
         run.provide_commands(hosts, &["node-prep"])?;
         // A reboot empties /run, so node-prep gets the document on standard input.

@@ -44,17 +44,20 @@ pub(super) fn run(run: &mut Run, Args { within, rotate_ca, drain }: Args) -> Out
     } else if !drain.to_words().is_empty() {
         return Err(usage_error(&run.flow, "only --rotate-ca drains nodes").into());
     }
+
     run.give_notice("renew all certificates, and restart the control planes and kubelets of")?;
     run.announce_preflight("check", PARTS);
     log_in(run)?;
     if run.has_remains_of("rotation") {
         return run.refuse(1, "a rotation of the CA is unfinished; run this with --rotate-ca");
     }
+
     let planes = run.hosts().control_planes();
     let is_degraded = planes.len() < run.inventory.control_planes().len();
     if is_degraded && planes.joined().len() < 2 && !run.options.allow_downtime && !run.is_plan() {
         return run.refuse(1, "no other API server would serve meanwhile; add --allow-downtime");
     }
+
     let expired = run.query(&run.selected().joined(), &repair_command(Verb::Plan))?;
     run.run_parts(&mut Renewal { within, expired, is_degraded }, PARTS)
 }
@@ -97,6 +100,7 @@ impl Renewal {
                 .iter()
                 .try_for_each(|hosts| run.step(hosts, &command));
         }
+
         let mut roll = Roll::new("renew", self.command(Verb::Apply));
         if self.within.is_some() {
             roll = roll.options(&["--check", &run.check_line(&self.command(Verb::Plan))]);
@@ -228,6 +232,7 @@ impl Part<Renewal> for Verify {
         let limits = ["--warn", renewal.within.as_deref().unwrap_or("30d"), "--crit", "1s"];
         let scan = Remote::command("cert-expiry", "scan").args(limits).arg("--platform").arg(Arg::document());
         let mut findings = run.query(hosts, &scan)?.findings()?;
+
         // The kubelet rotates its client certificate in time, or else kubeadm-renew would have renewed it.
         findings.retain(|finding| {
             let is_rotated = ["/kubelet-client-current.pem", "/kubelet.conf"]
@@ -235,12 +240,14 @@ impl Part<Renewal> for Verify {
                 .any(|name| finding.target.ends_with(name));
             finding.status != Status::NotApplicable && !(finding.status == Status::Warn && is_rotated)
         });
+
         let is_of_kept_etcd = |finding: &mut HostFinding| {
             renewal.is_degraded && finding.check == "not-restarted" && finding.target.contains("/etcd/")
         };
         if findings.extract_if(.., is_of_kept_etcd).count() > 0 {
             run.report.message("etcd is not restarted while a member is down; the next run with all control planes does that");
         }
+
         run.report_unresolved(&findings);
         Ok(())
     }

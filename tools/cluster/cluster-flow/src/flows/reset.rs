@@ -65,6 +65,7 @@ fn remove_nodes(run: &mut Run, expression: &str, force: bool) -> Outcome {
     if staying.is_empty() {
         return run.refuse(2, format!("no control plane would remain; {hint}"));
     }
+
     run.require_machines(&run.hosts().filter(Host::takes_part))?;
     run.lock()?;
     let first_member = identify(run, &run.hosts().named(run.selected().names().chain(staying.names())))?;
@@ -99,6 +100,7 @@ fn leaving_balancers(run: &mut Run) -> Hosts {
             run.finding(name, "last-balancer", why, "first add another balancer"),
         );
     }
+
     Hosts::default()
 }
 
@@ -119,6 +121,7 @@ fn identify(run: &mut Run, hosts: &Hosts) -> Outcome<Option<String>> {
         hosts.iter().enumerate().map(|(index, host)| (host.name(), (host.is_selected, index))).collect();
     identities
         .sort_by_key(|identity| (identity.cluster.is_empty(), ranks.get(identity.host.as_str()).copied()));
+
     let ca =
         identities.iter().map(|identity| identity.ca.as_str()).find(|ca| !ca.is_empty()).unwrap_or_default();
     let cluster = run.cluster();
@@ -136,6 +139,7 @@ fn identify(run: &mut Run, hosts: &Hosts) -> Outcome<Option<String>> {
             run.findings.forbid(finding.with_values(Some(current), Some(want)));
         }
     }
+
     run.report_differences()?;
     Ok(identities.into_iter().find(|identity| !identity.cluster.is_empty()).map(|identity| identity.host))
 }
@@ -206,6 +210,7 @@ impl Removal {
             .args(ETCD_LOGIN)
             .arg(Arg::document())
             .timeout(NO_TIME_LIMIT);
+
         let reply = run.try_on(
             &self.operator,
             &command,
@@ -217,6 +222,7 @@ impl Removal {
         if status == 0 {
             return Ok(records);
         }
+
         run.report.lines(records);
         Err(Stop::Status(status))
     }
@@ -267,14 +273,17 @@ impl Part<Removal> for Leave<'_> {
                 .args([&format!("apiservers/{}", self.0), "--socket"])
                 .arg(socket.clone())
         };
+
         run.on_exit = Some((balancers.clone(), set_state("ready")));
         run.query(&balancers, &set_state("drain"))?;
         if is_silent {
             reset(run, host, Verb::Apply)?;
         }
+
         let records = removal.node_replace(run, Verb::Apply, self.0, is_silent)?;
         run.report.lines(records);
         reset(run, host, Verb::Apply)?;
+
         let reply = run.try_on(&balancers, &set_state("ready"), Negative::Finding)?;
         run.on_exit = None;
         if reply.status == 0 { Ok(()) } else { run.stop_with(&reply) }

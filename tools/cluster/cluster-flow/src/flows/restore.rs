@@ -86,18 +86,22 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     {
         return run.refuse(2, "an encrypted backup needs its private key: add --identity FILE");
     }
+
     verify_backup(run, &args.from)?;
     // The restore depends on no balancer.
     for host in run.inventory.iter_mut() {
         host.is_selected &= host.is_node();
     }
+
     super::require_control_plane(run)?;
     if args.test {
         return test(run, &args.from, args.identity.as_deref());
     }
+
     run.announce_preflight("check", PARTS);
     run.log_in_and_lock()?;
     run.report_missing()?;
+
     let backup = describe_backup(run, &args.from)?;
     let mut restore = Restore::check(run, args)?;
     let is_due = !run.is_plan() && !restore.plan.changes()?.is_empty();
@@ -105,6 +109,7 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
         run.note_start(vec![format!("restore {backup}")])?;
         run.run_parts(&mut restore, PARTS)?;
     }
+
     // On a new machine, cluster-up does this once the API runs.
     if is_due || (run.has_remains_of("access") && !run.is_plan()) {
         run.step(
@@ -112,6 +117,7 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
             &Remote::standalone_step("review-access").arg(Verb::Apply).tolerating_findings(),
         )?;
     }
+
     let mut remaining = restore.plan.without("ssh-result");
     remaining.retain(|line| match Outline::parse(line).record.as_str() {
         "next-step" => true,
@@ -150,6 +156,7 @@ fn describe_backup(run: &mut Run, path: &str) -> Outcome<String> {
         minutes @ ..2880 => format!("{} h", minutes / 60),
         minutes => format!("{} days", minutes / 1440),
     };
+
     let name = format!("the backup of {} from {}", metadata.host, metadata.created_at);
     run.report.message(format!("{name} is {age} old; all changes since then are lost"));
 
@@ -165,6 +172,7 @@ fn test(run: &mut Run, path: &str, identity: Option<&str>) -> Outcome {
     let planes = run.usable_control_planes()?;
     let host = planes.named(planes.iter().min_by_key(|host| !host.has_joined()).map(Host::name));
     send_backup(run, &host, path)?;
+
     let mut findings = run.query(&host, &kubeadm_restore(run, "test"))?.findings()?;
     if run.platform().offsite().is_some() {
         findings.extend(test_volumes(run, &host, identity)?);
@@ -195,6 +203,7 @@ fn fetch_backup(run: &mut Run, name: &str, identity: &str) -> Outcome<String> {
             format!("not in the PATH: backup-store; {}", cluster_records::install_hint("backup")),
         );
     }
+
     let path = run.work.path("backup.tar");
     let fetch = [
         "backup-store",
@@ -210,6 +219,7 @@ fn fetch_backup(run: &mut Run, name: &str, identity: &str) -> Outcome<String> {
     for backup in run.local(&fetch)?.records::<StoredBackup>("stored-backup")? {
         run.report.message(format!("the backup is {}", backup.name));
     }
+
     Ok(path)
 }
 
@@ -229,6 +239,7 @@ fn send_backup(run: &mut Run, hosts: &Hosts, path: &str) -> Outcome {
     let script = r#"mkdir -p -m 0700 "$0" && umask 077 && cat >>"$0/backup" || exit 3"#;
     let append = Remote::system("sh").args(["-c", script, &run.host_dirs.disk_path()]).timeout("1h");
     run.create_host_dirs(hosts)?;
+
     let context = format!("reading {path}");
     let file = File::open(path).context(&context)?;
     loop {
@@ -255,6 +266,7 @@ impl Restore {
         let planes = run.selected().control_planes();
         send_backup(run, &planes, &args.from)?;
         let status = run.query(&planes, &kubeadm_restore(run, "status"))?;
+
         // If all disks are new, cluster-up has to follow.
         let has_new_disk = !status.records::<Member>("etcd-restore")?.iter().any(|member| member.is_set_up);
         run.findings.is_unresolved |= has_new_disk;
@@ -267,6 +279,7 @@ impl Restore {
             let advice = "run `kubeadm reset` on it before it is connected again, then cluster-up";
             run.report.message(format!("{name} is left out, and has the old data: {advice}"));
         }
+
         Ok(Self { args, members, plan, has_new_disk })
     }
 
@@ -293,6 +306,7 @@ fn restart_kubelets(run: &mut Run, _: &Restore, hosts: &Hosts) -> Outcome {
             &Remote::system("systemctl").args(["restart", "kubelet"]),
         )?;
     }
+
     Ok(())
 }
 
@@ -311,5 +325,6 @@ fn finish(run: &mut Run, restore: &Restore, hosts: &Hosts) -> Outcome {
             }
         }
     }
+
     restore.reach(run, hosts, "finished")
 }

@@ -44,10 +44,12 @@ pub(super) fn run(run: &mut Run) -> Outcome {
     run.announce_preflight("check", PARTS);
     super::renew::log_in(run)?;
     check_hosts(run)?;
+
     let nodes = run.hosts().joined();
     if !run.has_remains_of("rotation") {
         run.guard_roll(&nodes, ROLL, &["--drain"])?;
     }
+
     run.finish_preflight()?;
     if run.is_plan() {
         let change = |name: &str| Hosted {
@@ -57,10 +59,12 @@ pub(super) fn run(run: &mut Run) -> Outcome {
         run.report_unresolved(&run.hosts().names().map(change).collect::<Vec<_>>());
         return Ok(());
     }
+
     run.is_applying = true;
     run.note_start(vec!["rotate the CAs".to_owned()])?;
     let mut keys = distribute_keys(run, &nodes)?;
     run.run_parts(&mut keys, PARTS)?;
+
     let steps = [
         (
             "cluster-up --part verify --kubeconfig-out FILE PLATFORM",
@@ -75,6 +79,7 @@ pub(super) fn run(run: &mut Run) -> Outcome {
             "a restore of an earlier backup would bring the former keys back",
         ),
     ];
+
     let step = |(command, why): (&str, &str)| NextStep {
         on: "this machine".into(),
         command: command.into(),
@@ -97,6 +102,7 @@ fn check_hosts(run: &mut Run) -> Outcome {
                 ),
             );
         }
+
         run.warn(
             host.name(),
             "left-out",
@@ -104,6 +110,7 @@ fn check_hosts(run: &mut Run) -> Outcome {
             "when it is back, run cluster-reset on it, and then cluster-up",
         );
     }
+
     Ok(())
 }
 
@@ -125,6 +132,7 @@ fn distribute_keys(run: &mut Run, nodes: &Hosts) -> Outcome<RotationKeys> {
     let source =
         planes.named(planes.iter().min_by_key(|host| !host.has_remains_of("rotation")).map(Host::name));
     let json = run.output(&source, &Remote::command(TOOL, "new-ca").for_host())?;
+
     // The parser's message could quote a key.
     let mut keys: RotationKeys = serde_json::from_str(&json)
         .map_err(|_| Error::unavailable("reading the new keys", "they are damaged"))?;
@@ -132,6 +140,7 @@ fn distribute_keys(run: &mut Run, nodes: &Hosts) -> Outcome<RotationKeys> {
     keys.private_ca_key.clear();
     keys.private_token_key.clear();
     keys.other_authorities.clear();
+
     let public = serde_json::to_vec(&keys).invalid("writing the new keys")?;
     run.copy(&nodes.workers(), &[run.work.write("rotation.json", public)?], KEYS_FILE)?;
     Ok(keys)
@@ -163,9 +172,11 @@ fn restart_pods(run: &mut Run, keys: &RotationKeys, nodes: &Hosts) -> Outcome {
         "-o",
         "json",
     ]);
+
     let deadline = run.system.now() + PUBLICATION_TIMEOUT;
     let has_new_ca =
         |map: &Value| map["data"]["ca.crt"].as_str().is_some_and(|bundle| bundle.contains(keys.ca.trim()));
+
     // A continued run may have no API on its seed until the roll has finished that node.
     while !run.may_have_unfinished_roll() {
         let maps: Value = run
@@ -180,6 +191,7 @@ fn restart_pods(run: &mut Run, keys: &RotationKeys, nodes: &Hosts) -> Outcome {
         }
         run.system.sleep(POLL_INTERVAL)?;
     }
+
     roll(run, nodes, "pods", &["--drain"])
 }
 

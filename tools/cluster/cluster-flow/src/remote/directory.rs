@@ -114,6 +114,7 @@ impl Run {
                 self.host_dirs.sent.entry(file.clone()).or_default().extend(hosts.names().map(str::to_owned));
             }
         }
+
         Ok(())
     }
 
@@ -141,6 +142,7 @@ impl Run {
             .filter(|result| result.error.is_some())
             .map(|result| result.host.as_str())
             .collect();
+
         if !failed.is_empty() {
             self.report.message(format!(
                 "{}: {} may be left; a later run removes it",

@@ -153,6 +153,7 @@ impl Run {
         if hosts.is_empty() {
             return Ok(Started::default());
         }
+
         let program = words(&["ssh-fan", verb]);
         let args = [&self.options.ssh_words(), args].concat();
         self.trace(|| {
@@ -161,6 +162,7 @@ impl Run {
                 .map(|words| self.work.command_line(&words))
                 .join(" | ")
         });
+
         self.require_programs(&["ssh"])?;
         let file = self.work.write_unique("hosts", &hosts.to_records()?)?;
         let connection = [words(&["--hosts", &file]), words(sharing)].concat();

@@ -128,6 +128,7 @@ impl Run {
                 return self.refuse(2, format!("{name} has no node-step of this release: install it there"));
             }
         }
+
         Ok(())
     }
 
@@ -135,6 +136,7 @@ impl Run {
         if location == Location::Temporary {
             self.link_installed(hosts, names)?;
         }
+
         let (hosts, names) = self.host_dirs.programs.lacking(&self.available(hosts), location, names);
         let target = if location == Location::Temporary { self.temporary_dir() } else { self.install_dir() };
         if names == ["helm"]
@@ -144,6 +146,7 @@ impl Run {
         } else {
             self.copy(&hosts, &self.require_programs(&names)?, &format!("{target}/"))?;
         }
+
         self.host_dirs.programs.add(&hosts, location, &names);
         Ok(())
     }
@@ -163,11 +166,13 @@ impl Run {
         if hosts.is_empty() {
             return Ok(());
         }
+
         let mut command = self.in_host_dir(&hosts, "link").arg(INSTALL_DIR);
         for (name, path) in names.iter().zip(self.require_programs(&names)?) {
             let content = fs::read(&path).context(format!("reading {path}"))?;
             command = command.arg(format!("{name}={}", files::sha256_hex(&content)));
         }
+
         let records: Vec<Linked> = self.script_records(&hosts, &command, "linked")?;
         let linked = hosts.named(records.iter().map(|record| record.host.as_str()));
         let programs = &mut self.host_dirs.programs;

@@ -39,6 +39,7 @@ impl Run {
             if let Some(Ok(result)) = &result {
                 silent.remove(result.host.as_str());
             }
+
             match result {
                 Some(Ok(result)) if result.error.is_none() => {}
                 Some(Ok(result)) => {
@@ -49,10 +50,12 @@ impl Run {
                 }
                 _ => text.extend([line, "\n"]),
             }
+
             if outline.is_failed_step() {
                 failed_steps.extend(outline.host);
             }
         }
+
         let mut status = reply.status;
         if !failed.is_empty() {
             failed.retain(|result| match negative {
@@ -65,6 +68,7 @@ impl Run {
             status = self.evaluate_failures(&failed);
             self.findings.is_unresolved |= status == 0 && negative != Negative::Answer;
         }
+
         if status == 0 && !silent.is_empty() {
             self.report.message(format!("ssh-fan has not reported on {}", abridge(&Vec::from_iter(silent))));
             status = 3;
@@ -82,10 +86,12 @@ impl Run {
         if failed.iter().any(|result| status(result) == 2) {
             return 2;
         }
+
         let hosts = self.inventory.named(failed.iter().map(|result| result.host.as_str()));
         if !self.has_logged_in || !hosts.iter().all(Host::is_dispensable) {
             return failed.iter().map(status).max().unwrap_or(0);
         }
+
         self.leave_out(failed.iter().map(|result| (result, status(result))));
         0
     }
@@ -125,6 +131,7 @@ impl Run {
                 None => output.push(line.to_owned()),
             }
         }
+
         let mut shared: Vec<(Vec<&str>, Vec<&str>)> = Vec::new();
         for (host, messages) in by_host {
             match shared.iter_mut().find(|(known, _)| *known == messages) {
@@ -139,6 +146,7 @@ impl Run {
             };
             output.extend(messages.iter().map(labelled));
         }
+
         self.report.messages(&output.join("\n"));
     }
 }

@@ -83,6 +83,7 @@ fn invalid_command_lines_are_refused_before_any_command() {
             .status,
         3
     );
+
     for line in [
         "cluster-up other",
         "cluster-up --key",
@@ -388,11 +389,13 @@ fn unfit_machines_are_named_before_any_change() {
             lab.respond_with(&format!("{host}: sh -c PATH"), Response::text(*text))
         })
     };
+
     let small = "cores 1\nMemTotal:   1000000 kB";
     let lab = with_facts(&[("cp2", small), ("w1", small)]);
     assert_eq!(lab.up(""), "1, cp2 cores, cp2 memory");
     assert_eq!(lab.up("-- --ignore-preflight-errors=Swap,numcpu"), "1, cp2 memory");
     assert_eq!(lab.ran(" apply"), "");
+
     let lab =
         with_facts(&[("w1", "machine-id 7\nflags\t\t: sse2 pni cx16"), ("w2", "machine-id 7\nfree 900000")]);
     assert_eq!(lab.up(""), "1, w1 processor, w2 disk, w2 machine-id");
@@ -425,6 +428,7 @@ fn a_server_that_refuses_its_login_does_not_hold_up_the_cluster() {
         lab.path("secret")
     );
     lab.site.borrow_mut().responses.push(("local: zbx-sync".into(), Response::records(2, &[])));
+
     for _ in 0..2 {
         let finished = lab.run(&document, "cluster-up");
         let messages = &finished.output.messages;

@@ -49,6 +49,7 @@ fn edits() -> Vec<Edit> {
             _ => edits.push([&context[..], &[line.split(" =>").next().unwrap().to_owned()]].concat()),
         }
     }
+
     edits
 }
 
@@ -63,6 +64,7 @@ fn each_key_has_an_edit() {
             pattern.split('.').all(|wanted| steps.next().is_some_and(|step| wanted == "*" || wanted == step))
         })
     };
+
     let keys = platform::key_classes().into_iter().map(|(key, _)| key);
     // These have no other valid value. The values of the add-ons by name are edited as a whole.
     let unused = ["token", "ca_file"].map(|name| format!("cluster.backup.offsite.node_logins[].{name}"));
@@ -104,6 +106,7 @@ fn new_site() -> Lab {
                 .map(|name| (format!("{host}: {name}"), Response::default())),
         );
     }
+
     let heartbeats = Response::records(0, &HOSTS.map(|host| json!({"message": host})));
     lab.site.borrow_mut().responses.push(("local: es-query".into(), heartbeats));
     lab
@@ -126,6 +129,7 @@ fn state_of(lab: &Lab, document: &Value) -> Value {
             host.endpoint
         ])
     });
+
     let addons = platform::parse(&document.to_string()).unwrap().resolved_addons();
     let addons: Vec<_> = addons.iter().map(|addon| site.cluster.addons.get(&addon.name)).collect();
     json!([hosts.collect::<Vec<_>>(), site.cluster.settings, addons])
@@ -161,6 +165,7 @@ impl History {
             if Some(step) == kill_at { Some(SIGKILL) } else { None }
         });
         self.log.push(format!("  {} {}", finished.summary(), finished.output.messages.trim()));
+
         let after = snapshot(&self.lab);
         if finished.output.messages.contains("refused") || finished.status == 2 {
             assert!(before == after, "a refused run has changed something");
@@ -178,10 +183,12 @@ impl History {
             assert!(before == snapshot(&self.lab), "a run has neither succeeded nor left the hosts alone");
             return false;
         }
+
         let fresh = Lab { dir: self.lab.dir.clone(), ..new_site() };
         let finished = fresh.run(&document.to_string(), UP);
         assert_eq!(finished.status, 0, "{:?}", finished.output);
         assert_eq!(state_of(&self.lab, document), state_of(&fresh, document));
+
         let cluster = snapshot(&self.lab);
         for plane in cluster.control_planes() {
             let record: AppliedDocument = serde_json::from_str(&plane.files[AppliedDocument::PATH]).unwrap();
@@ -190,6 +197,7 @@ impl History {
                 "{record:?}"
             );
         }
+
         let plan = self.run(document, &format!("{UP} plan"), None);
         assert!(!plan.output.text.contains("change"), "{}", plan.output.text);
         self.past.push((document.clone(), cluster));
@@ -208,6 +216,7 @@ impl History {
         if platform::parse(&document.to_string()).is_err() {
             return "invalid here";
         }
+
         self.log.push(format!("edit {:?}", edit.collect::<Vec<_>>()));
         for _ in 0..self.draw(3) {
             let line = format!("{UP} {}", SCOPES.get(self.draw(SCOPES.len() + 3)).unwrap_or(&""));
@@ -217,6 +226,7 @@ impl History {
         if self.apply_whole(&document) {
             return "applied";
         }
+
         assert!(self.apply_whole(&self.current()), "there is no way back from a refused edit");
         "refused"
     }
@@ -245,6 +255,7 @@ impl History {
                 *record = record.replace(&crate::lock::operator(), "ada@desk");
             }
         }
+
         let refused = colleagues.run(&stale.to_string(), &format!("{UP} plan --select role=lb --part hosts"));
         let summary = refused.summary();
         assert_eq!(summary.contains("taken-back"), !platform::changes(&new, &old).is_empty(), "{summary}");
@@ -274,10 +285,12 @@ fn histories_end_as_a_fresh_set_up_or_are_refused() {
         let mut history = History::start(number.to_string());
         edits.iter().map(|edit| history.advance(edit)).collect::<Vec<_>>()
     };
+
     // One failure does not hide the others.
     let histories = edits.chunks(EDITS_PER_HISTORY).take(count).enumerate();
     let results: Vec<_> = histories.map(|history| std::panic::catch_unwind(|| run(history)).ok()).collect();
     assert_eq!(results.iter().filter(|result| result.is_none()).count(), 0);
+
     let outcomes: Vec<_> = results.into_iter().flatten().flatten().collect();
     for outcome in BTreeSet::from_iter(&outcomes) {
         println!("{outcome}: {}", outcomes.iter().filter(|other| *other == outcome).count());
@@ -318,6 +331,7 @@ fn kafka_keeps_its_quorum_and_only_a_named_claim_goes() {
     ] {
         assert_eq!(history.edit(&kafka(&format!("values: {{{values}}}"))), outcome);
     }
+
     let removed =
         with_value(history.current(), "addons [{name: kafka, remove: true}, {name: web, remove: true}]");
     assert_eq!(

@@ -109,6 +109,7 @@ pub(super) fn settings_of(platform: &Platform) -> String {
         cluster.etcd,
         cluster.kubelet
     ]);
+
     json!([
         cluster.max_pods,
         servers,
@@ -213,10 +214,12 @@ impl Cluster {
         if call.words.get(1) != Some(&"apply") || self.identity.is_null() {
             return;
         }
+
         let Some(platform) = call.platform else {
             return;
         };
         assert_eq!(self.identity, identity_of(platform), "{:?} on {}", call.words, call.host);
+
         for node in platform
             .hosts
             .iter()
@@ -241,6 +244,7 @@ impl Cluster {
             finding["why"] = format!("{setting} has another value").into();
             finding
         };
+
         let wanted = identity_of(platform);
         let mut findings: Vec<_> = (wanted.as_object().into_iter().flatten())
             .filter(|(flag, value)| call.is_control_plane() && self.identity[flag] != **value)
@@ -251,6 +255,7 @@ impl Cluster {
                 )
             })
             .collect();
+
         let has_endpoint = platform
             .network
             .api_endpoint
@@ -259,6 +264,7 @@ impl Cluster {
         if host.identity != call.identity() || !has_endpoint {
             findings.push(differs("endpoint", "critical"));
         }
+
         if host.settings != settings_of(platform) {
             findings.push(differs("maxPods", "high"));
         }
@@ -279,6 +285,7 @@ impl Cluster {
                     call.words[..2] != ["balancer", "apply"] || host.files.contains_key(CA),
                     "haproxy lacks the CA"
                 );
+
                 let view = call.platform.map_or_default(|platform| view_of(name, platform));
                 call.converge(
                     !host.applied.contains(*name) || host.views.get(*name) != Some(&view),
@@ -358,6 +365,7 @@ impl Cluster {
             assert!(credentials.contains("the-token"));
             assert_eq!(credentials.contains(CERTIFICATE_KEY), call.is_control_plane());
         }
+
         let settings = self.settings.clone();
         let host = self.host(call.host);
         assert!(
@@ -366,6 +374,7 @@ impl Cluster {
         );
         assert!(host.kubelet.is_none(), "it joins twice");
         host.kubelet = Some(call.version());
+
         host.settings = settings;
         host.identity = call.identity();
         host.endpoint = endpoints_of(call.platform()).remove(0);
@@ -395,6 +404,7 @@ impl Cluster {
         let host = self.host(call.host);
         let [is_api_due, is_kubelet_due] = [&host.api_server, &host.kubelet]
             .map(|version| version.as_ref().is_some_and(|version| *version != wanted));
+
         match option(call.words, "--stop-after") {
             Some("prepare") => Response::default(),
             Some("control-plane") => call.converge(is_api_due, API_MANIFEST, || {
@@ -448,6 +458,7 @@ impl Cluster {
                 host.settings = wanted;
                 host.endpoint = endpoints_of(call.platform()).remove(0);
             });
+
             if call.is_control_plane()
                 && host.keys() != [key_of(call.platform())]
                 && !call.words.contains(&"--ignore-findings")
@@ -457,6 +468,7 @@ impl Cluster {
                 response.status = 1;
             }
         }
+
         self.write_secrets();
         response
     }
@@ -469,6 +481,7 @@ impl Cluster {
         let files = &self.hosts[call.host].files;
         let content = files.keys().find(is_its_file).map_or_default(|path| files[path].clone());
         let wanted = if action == "install" { Some((namespace, content)) } else { None };
+
         call.converge(self.addons.get(&name) != wanted.as_ref(), &name.clone(), || {
             let former = self.addons.remove(&name);
             let Some(wanted) = wanted else {
@@ -478,6 +491,7 @@ impl Cluster {
                 });
                 return;
             };
+
             let fixed = |(namespace, content): &(String, String)| {
                 (namespace.clone(), item_of(content, "KafkaNodePool")["spec"]["replicas"].clone())
             };
@@ -518,14 +532,18 @@ impl Cluster {
             let keys = json!({"old_ca": "", "old_token_key": "", "ca": self.rotations.to_string(), "token_key": "", "private_ca_key": CERTIFICATE_KEY});
             self.host(call.host).files.insert(KEYS_FILE.into(), keys.to_string());
         }
+
         if call.words[1] != "new-ca" && call.words[1] != "rotate" {
             return Response::default();
         }
+
         let Some(name) = option(call.words, "--phase") else {
             return Response::text(self.host(call.host).files.get(KEYS_FILE).cloned().unwrap_or_default());
         };
+
         let number = self.rotations;
         let phase = ROTATION_PHASES.iter().position(|known| *known == name).unwrap();
+
         // Workers take no part in `trust` and `sign`.
         let has_passed_previous = |host: &Host| {
             phase == 1
@@ -536,6 +554,7 @@ impl Cluster {
         let may_start = self.hosts.values().filter(|host| host.kubelet.is_some()).all(has_passed_previous);
         let host = self.host(call.host);
         assert!(host.files.contains_key(KEYS_FILE), "{} lacks the keys", call.host);
+
         let mut response = call.converge(host.rotation < (number, phase), CA, || {
             assert!(may_start, "{name} starts before all nodes have passed the previous phase");
             assert_eq!(host.files.remove(CREDENTIALS_FILE).is_some(), name == "kubelet");
@@ -554,6 +573,7 @@ impl Cluster {
         if call.words[1] == "status" {
             return Response::records(0, &[json!({"record": "etcd-restore", "is_set_up": true})]);
         }
+
         let until = option(call.words, "--until").unwrap_or("finished");
         let phase = RESTORE_PHASES.iter().position(|name| *name == until).unwrap();
         call.converge(host.restore_phase < phase, "/var/lib/etcd", || {
@@ -569,6 +589,7 @@ pub(super) fn next_keys(wanted: &str, current: &[String]) -> Option<String> {
     // The first one is written with, so all must have it.
     old.sort_by_key(|key| (!current.iter().all(|keys| keys.contains(key)), *key));
     old.dedup();
+
     let old = Some(old.join("\n")).filter(|old| !old.is_empty())?;
     Some(if !current.iter().all(|keys| keys.contains(wanted)) {
         format!("{old}\n{wanted}")

@@ -30,15 +30,18 @@ fn each_key_has_its_effect() {
         let responses = ["node-agents", "test"].map(|name| (format!("{host}: {name}"), Response::default()));
         lab.site.borrow_mut().responses.extend(responses);
     }
+
     let output_of = |command: &str, document: &Value| {
         let lab = lab.fork();
         lab.site.borrow_mut().transcript = Some(String::new());
         let messages = lab.run(&document.to_string(), command).output.messages;
         messages + lab.site.take().transcript.as_deref().unwrap()
     };
+
     let table = repository_file("tests/keys/platform-flows.txt");
     let mut command = String::new();
     let mut document = Value::Null;
+
     for line in table
         .replace("FILE", &lab.path("file"))
         .lines()

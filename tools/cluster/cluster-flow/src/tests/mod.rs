@@ -126,6 +126,7 @@ impl Lab {
             line.split_whitespace().map(|word| word.replace("FILE", &self.path("file"))).collect();
         let flow = FlowName::from_str(&words[0], false).unwrap();
         words[0] = format!("--platform={}", self.path("site.yaml"));
+
         let operator = self.operator(before_step);
         let status = flow.run(&words, operator.clone()).unwrap_or_else(|error| {
             operator.print(Stream::Stderr, &format!("{error}\n{}", error.hint_text().unwrap_or_default()));

@@ -41,8 +41,10 @@ impl Operation {
         for name in HOSTS {
             self.lab.site.borrow_mut().cluster.host(name);
         }
+
         assert_eq!(assert_plan_writes_nothing(&self.lab, &self.document, self.line), 1);
         let step_count = self.finish(&self.lab.fork(), "undisturbed");
+
         // The last steps, the note in the history and the cleanup, follow the result.
         for step in 0..step_count - 2 {
             self.interrupt(step, SIGKILL);
@@ -76,6 +78,7 @@ impl Operation {
                 "{context}"
             );
         }
+
         for plane in cluster.control_planes() {
             assert_eq!(
                 (plane.api_server.as_ref(), plane.keys()),
@@ -83,6 +86,7 @@ impl Operation {
                 "{context}"
             );
         }
+
         assert_eq!((&cluster.settings, &site.journal), (&settings_of(&platform), &None), "{context}");
         assert!((self.is_done)(cluster), "{context}: {cluster:?}");
     }
@@ -112,6 +116,7 @@ impl Operation {
         if finished.status == 0 {
             self.assert_done(&lab, &context);
         }
+
         lab.site.borrow_mut().down.clear();
         self.finish(&lab, &context);
     }
@@ -136,6 +141,7 @@ impl Operation {
                     }
                 }
             }
+
             None
         });
         assert_eq!(finished.status, 0, "{context}: {:?}", finished.output);

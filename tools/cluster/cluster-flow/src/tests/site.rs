@@ -77,6 +77,7 @@ impl Site {
         if words[0] == "ssh-fan" {
             return self.ssh_fan(words);
         }
+
         self.prepared_response("local", words).unwrap_or_else(|| match (words, &self.journal) {
             (["node-roll", "status", ..], Some(journal)) => {
                 let status = json!({"record": "roll", "cluster": "shop", "name": journal.name, "state": "unfinished", "done": [], "out_of_service": Vec::from_iter(&journal.active)});
@@ -115,6 +116,7 @@ impl Site {
                 status = 1;
                 continue;
             }
+
             let after = |is_marker: fn(&str) -> bool| {
                 &words[words.iter().position(|word| is_marker(word)).unwrap() + 1..]
             };
@@ -123,9 +125,11 @@ impl Site {
                 "script" => self.host_script(host, line, after(|word| word.contains("/script-"))),
                 _ => self.command(host, after(|word| word == "--"), &stdin),
             };
+
             if response.is_disruptive {
                 disrupted.push(host.to_owned());
             }
+
             status = status.max(response.status.min(1));
             let error = if response.status != 0 { Some("host-failed") } else { None };
             let mut result =
@@ -140,8 +144,10 @@ impl Site {
             } else {
                 result["stdout"] = response.stdout.into();
             }
+
             records.push(result);
         }
+
         // ssh-fan works on all hosts at once, and has no guard.
         assert!(disrupted.len() <= 1, "etcd loses its quorum: {words:?}");
         Response::records(status, &records)
@@ -155,12 +161,14 @@ impl Site {
             !is_temporary(target) || files.contains_key(&run_dir),
             "{target} would be in a public directory"
         );
+
         for source in sources {
             let content = read(source);
             assert!(
                 host.starts_with("cp") || !content.contains(CERTIFICATE_KEY),
                 "{host} gets the certificate key"
             );
+
             files.insert(
                 if target.ends_with('/') {
                     format!("{target}{}", file_name(source))
@@ -170,6 +178,7 @@ impl Site {
                 content,
             );
         }
+
         Response::default()
     }
 
@@ -184,6 +193,7 @@ impl Site {
             });
             host.files.insert(format!("/run{own}"), String::new());
         }
+
         let has_firewall = host.views.get("firewall").is_some_and(|view| !view.is_null());
         let sections =
             [host.files.contains_key(KEYS_FILE).then_some("rotation"), has_firewall.then_some("firewall")];
@@ -223,6 +233,7 @@ impl Site {
         } else {
             line.to_vec()
         };
+
         words[0] = file_name(words[0]);
         let files = &self.cluster.host(host).files;
         let paths = words
@@ -234,6 +245,7 @@ impl Site {
         }) {
             assert!(files.contains_key(path), "{host} lacks {path}");
         }
+
         let document =
             words.iter().find(|word| word.ends_with("/platform.yaml")).map(|path| files[*path].clone());
         let platform =
@@ -265,11 +277,13 @@ impl Site {
             .filter_map(|word| word.strip_prefix("--journal-step="))
             .collect::<Vec<_>>()
             .join(" ");
+
         let mut journal = self.journal.clone().unwrap_or(Journal { name: name.into(), ..Journal::default() });
         if journal.step != journal_step {
             journal.step = journal_step;
             journal.done = BTreeSet::new();
         }
+
         if let Some(host) = journal.active.take()
             && journal.name == name
         {
@@ -280,6 +294,7 @@ impl Site {
             self.journal = Some(journal);
             return None;
         }
+
         let selector: platform::Selector = option(options, "--select").unwrap().parse().unwrap();
         let check = option(options, "--check").map(|line| {
             line.trim_end_matches(" >/dev/null")
@@ -287,6 +302,7 @@ impl Site {
                 .map(|word| word.trim_matches('\''))
                 .collect::<Vec<_>>()
         });
+
         let platform = self.parse(&read(option(options, "--snapshot").unwrap()));
         let mut hosts = platform.host_entries().filter(|host| selector.matches(host)).map(|host| host.name);
         journal.active = hosts.find(|host| {
@@ -296,10 +312,12 @@ impl Site {
             self.journal.take_if(|journal| journal.name == name);
             return Some(0);
         }
+
         // The guard.
         if journal.name != name || self.down.iter().any(|host| host.starts_with("cp")) {
             return Some(1);
         }
+
         self.journal = Some(journal);
         None
     }

@@ -44,6 +44,7 @@ pub(super) fn check(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
             findings.push(check_pod_cidr(platform, node));
         }
     }
+
     if !nodes.is_empty() {
         findings.extend(check_vip_not_internal_ip(platform, nodes));
         findings.extend(check_overlap(nodes));
@@ -75,6 +76,7 @@ fn check_vip_not_internal_ip(platform: &Platform, nodes: &[Node]) -> Vec<Finding
             VIP_INTERNAL_IP_RULE.not_applicable(CLUSTER_TARGET, "the platform has no virtual address"),
         ];
     }
+
     let failures: Vec<_> = nodes
         .iter()
         .flat_map(|node| node.internal_ips().map(move |address| (node, address)))
@@ -83,6 +85,7 @@ fn check_vip_not_internal_ip(platform: &Platform, nodes: &[Node]) -> Vec<Finding
             VIP_INTERNAL_IP_RULE.finding(&node.metadata.name, Status::Fail).with_current(address)
         })
         .collect();
+
     if failures.is_empty() {
         vec![VIP_INTERNAL_IP_RULE.finding(CLUSTER_TARGET, Status::Pass)]
     } else {
@@ -117,6 +120,7 @@ fn check_overlap(nodes: &[Node]) -> Vec<Finding> {
         .flat_map(|node| node.spec.pod_cidrs.iter().map(move |text| (node.metadata.name.as_str(), text)))
         .filter_map(|(name, text)| Some((name, text.parse().ok()?)))
         .collect();
+
     // Two networks overlap only if one covers the other, and this order puts that one first.
     node_cidrs.sort_by_key(|(_, cidr)| (cidr.address(), cidr.prefix()));
     let mut findings = Vec::new();
@@ -132,6 +136,7 @@ fn check_overlap(nodes: &[Node]) -> Vec<Finding> {
             None => covering = Some((other_node, other_cidr)),
         }
     }
+
     if findings.is_empty() {
         vec![POD_CIDR_OVERLAP_RULE.finding(CLUSTER_TARGET, Status::Pass)]
     } else {

@@ -49,6 +49,7 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
             POOL_CIDR_RULE.not_applicable(CLUSTER_TARGET, reason),
         ];
     };
+
     let readiness = match &snapshot.calico {
         Err(error) if error.is_not_found => {
             CALICO_READY_RULE.finding("calico-node", Status::Fail).with_current("no such daemon set")
@@ -68,6 +69,7 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
                 .with_expected(format!("{node_count} ready"))
         }
     };
+
     let network = &platform.network;
     let mut findings = vec![readiness];
     for pod_cidr in [network.pod_cidr, network.pod_cidr6].into_iter().flatten() {
@@ -79,6 +81,7 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
             Ok(pools) => check_pool_cidrs(pod_cidr, pools),
         });
     }
+
     findings.extend(snapshot.pools.iter().flatten().flat_map(|pool| pool_differences(cni, pool)));
     findings.extend(snapshot.calico.iter().flat_map(|daemon_set| container_differences(cni, daemon_set)));
     findings.extend(snapshot.nodes.iter().flatten().filter_map(|node| wireguard_difference(cni, node)));
@@ -93,6 +96,7 @@ fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
     else {
         return Vec::new();
     };
+
     let expected_block_size = if family == Family::V4 { cni.block_size } else { cni.block_size6 };
     let size = spec.block_size.filter(|size| *size != expected_block_size);
     let block_size_finding = size.map(|block_size_finding| {
@@ -101,6 +105,7 @@ fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
             .with_current(block_size_finding)
             .with_expected(expected_block_size)
     });
+
     // IP in IP does not exist for IPv6, so the platform's setting is that of the IPv4 pools.
     let has_modes = family == Family::V4 && (spec.ipip_mode.is_some() || spec.vxlan_mode.is_some());
     let [ipip, vxlan] = [&spec.ipip_mode, &spec.vxlan_mode]
@@ -130,6 +135,7 @@ fn container_differences(cni: &Cni, daemon_set: &DaemonSet) -> Vec<Finding> {
                     .with_expected(&cni.calico),
             );
         }
+
         let variables = container["env"].as_array().into_iter().flatten();
         let method = variables.rev().find(|variable| variable["name"] == "IP_AUTODETECTION_METHOD");
         if let Some(method) = method.and_then(|variable| variable["value"].as_str())
@@ -143,6 +149,7 @@ fn container_differences(cni: &Cni, daemon_set: &DaemonSet) -> Vec<Finding> {
             );
         }
     }
+
     findings
 }
 

@@ -49,6 +49,7 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
             finding.with_expected(format!("{} ready", desired_replicas.max(2)))
         }
     };
+
     let service = match &snapshot.dns_service {
         Err(error) if error.is_not_found => {
             DNS_SERVICE_RULE.finding(DNS_SERVICE_TARGET, Status::Fail).with_current("no such service")
@@ -63,6 +64,7 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
                 text.parse::<IpAddr>()
                     .is_ok_and(|address| networks.iter().any(|network| network.contains(address)))
             };
+
             let addresses = &service.spec.cluster_ips;
             let is_ok = !addresses.is_empty() && addresses.iter().all(is_inside);
             DNS_SERVICE_RULE
@@ -71,6 +73,7 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
                 .with_expected(format!("inside {}", comma_list(networks)))
         }
     };
+
     let endpoints_finding = match &snapshot.dns_endpoints {
         Err(error) => DNS_ENDPOINTS_RULE.unknown(DNS_SERVICE_TARGET, &error.message),
         Ok(slices) => {

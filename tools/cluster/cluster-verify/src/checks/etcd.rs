@@ -40,6 +40,7 @@ pub(super) fn check(
             }));
         }
     }
+
     etcd_findings
 }
 
@@ -52,6 +53,7 @@ fn check_etcd_reachable(server: &ApiServer) -> Finding {
         names.iter().filter(|name| name.starts_with("etcd")).cloned().collect()
     };
     let failed_checks = etcd_checks(&health.failed_checks);
+
     let passed_checks = etcd_checks(&health.passed_checks);
     match (failed_checks.is_empty(), passed_checks.is_empty()) {
         (false, _) => ETCD_REACHED_RULE
@@ -74,6 +76,7 @@ fn check_quorum(members: &[EtcdMember], findings: &[Finding]) -> Finding {
             ..QUORUM_RULE.finding(CLUSTER_TARGET, quorum_finding.status)
         };
     }
+
     let voters = members.iter().filter(|member| member.learner != Some(true));
     let (voter_count, healthy_count) = voters.fold((0, 0), |(voter_count, healthy_count), member| {
         (voter_count + 1, healthy_count + usize::from(member.healthy == Some(true)))
@@ -81,6 +84,7 @@ fn check_quorum(members: &[EtcdMember], findings: &[Finding]) -> Finding {
     if voter_count == 0 {
         return QUORUM_RULE.unknown(CLUSTER_TARGET, "no record is about a member");
     }
+
     QUORUM_RULE
         .pass_if(CLUSTER_TARGET, healthy_count * 2 > voter_count)
         .with_current(format!("{healthy_count} of {voter_count} voters are healthy"))

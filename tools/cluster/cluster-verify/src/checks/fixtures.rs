@@ -59,6 +59,7 @@ pub(super) fn snapshot_with_nodes(nodes: Vec<Value>) -> Snapshot {
         json!({"metadata": {"name": node["metadata"]["name"]},
             "spec": {"leaseDurationSeconds": 40, "renewTime": "1970-01-01T00:01:35.000000Z"}})
     });
+
     Snapshot {
         leases: from_json::<Vec<_>>(leases.collect()).into_fetched(),
         nodes: from_json::<Vec<_>>(nodes.into()).into_fetched(),

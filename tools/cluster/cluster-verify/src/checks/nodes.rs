@@ -59,6 +59,7 @@ pub(super) fn check(platform: &Platform, nodes: &[Node]) -> Vec<Finding> {
             }
         }
     }
+
     for node in nodes {
         if !pairing.host(&node.metadata.name).is_some_and(is_node_host) {
             findings.push(EXTRA_NODE_RULE.finding(&node.metadata.name, Status::Fail));
@@ -79,6 +80,7 @@ fn check_health(node: &Node) -> Vec<Finding> {
             .with_current(format!("{}: {}", ready.reason, ready.message)),
         None => NODE_READY_RULE.finding(name, Status::Fail).with_current("its kubelet has never reported"),
     };
+
     let mut findings = vec![ready.with_expected("ready")];
     let pressures = node.status.conditions.iter().filter(|condition| {
         let kind = condition.kind.as_str();
@@ -88,6 +90,7 @@ fn check_health(node: &Node) -> Vec<Finding> {
     if !pressures.is_empty() {
         findings.push(PRESSURE_RULE.finding(name, Status::Fail).with_current(pressures));
     }
+
     if node.spec.unschedulable {
         findings.push(CORDONED_RULE.finding(name, Status::Warn));
     }

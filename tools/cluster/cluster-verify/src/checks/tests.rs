@@ -84,6 +84,7 @@ fn reports_not_ready_pressured_and_cordoned_nodes() {
             json!([{"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}]);
     };
     assert_eq!(problems_with_node("w1", mark_not_ready), ["Fail node-ready w1", "Unknown node-clock w1"]);
+
     let under_pressure = |node: &mut Value| node["status"]["conditions"][0]["status"] = "True".into();
     assert_eq!(problems_with_node("w1", under_pressure), ["Fail node-pressure w1"]);
     assert_eq!(
@@ -111,6 +112,7 @@ fn reports_version_mismatch_and_skew() {
     assert_eq!(with_kubelet("v1.32.9"), ["Fail kubelet-version w1", "Fail kubelet-skew w1"]);
     assert_eq!(with_kubelet("v1.37.0"), ["Fail kubelet-version w1", "Fail kubelet-skew w1"]);
     assert_eq!(with_kubelet(""), ["Unknown kubelet-version w1"]);
+
     let mut skewed_snapshot = healthy_snapshot();
     skewed_snapshot.servers[0].version.as_mut().unwrap().git_version = "v1.34.0".to_owned();
     let actual = problems(&skewed_snapshot);
@@ -129,6 +131,7 @@ fn reports_wrong_node_addresses_and_pod_cidrs() {
         problems_with_node("w1", |node| node["status"]["addresses"] = Value::Null),
         ["Fail node-address w1"]
     );
+
     assert_eq!(
         problems_with_node("w1", |node| node["spec"]["podCIDRs"] = json!(["10.245.0.0/24"])),
         ["Fail pod-cidr w1"]
@@ -145,10 +148,12 @@ fn reports_unready_and_unreachable_api_servers() {
     health.failed_checks = vec!["etcd".to_owned()];
     health.passed_checks = vec![];
     assert_eq!(problems(&unready_snapshot), ["Fail api-ready cp2", "Fail etcd-reached cp2"]);
+
     let findings = all_findings(&unready_snapshot, &ExternalRecords::default());
     let ready_finding =
         findings.iter().find(|finding| finding.check == "api-ready" && finding.target == "cp2").unwrap();
     assert_eq!(ready_finding.current.as_deref(), Some("failed: etcd"));
+
     let mut unreachable_snapshot = healthy_snapshot();
     let error = FetchError { message: "connection refused".to_owned(), is_not_found: false };
     unreachable_snapshot.servers[1].health = Err(error.clone());
@@ -184,6 +189,7 @@ fn vip_holder_problems(records: &[(&str, bool, VipVerdict)]) -> Vec<String> {
 #[test]
 fn requires_exactly_one_vip_holder() {
     use VipVerdict as V;
+
     assert_eq!(vip_holder_problems(&[("lb1", true, V::One), ("lb2", false, V::One)]), Vec::<String>::new());
     let holder_failure = ["Fail vip-holder 10.77.0.100"];
     assert_eq!(
@@ -206,6 +212,7 @@ fn forwards_etcd_check_findings() {
         )
         .unwrap()
     };
+
     let etcd_problems = |findings: Vec<Finding>| {
         non_passing_findings(
             &healthy_snapshot(),
@@ -215,6 +222,7 @@ fn forwards_etcd_check_findings() {
         .filter(|line| line.contains("etcd"))
         .collect::<Vec<_>>()
     };
+
     assert_eq!(etcd_problems(vec![quorum("pass")]), Vec::<String>::new());
     assert_eq!(etcd_problems(vec![quorum("fail")]), ["Fail etcd-quorum cluster"]);
     let stale_member_finding =
@@ -230,9 +238,11 @@ fn reports_broken_coredns_deployment_service_and_endpoints() {
     assert_eq!(problems(&degraded_snapshot), ["Fail coredns-ready kube-system/coredns"]);
     degraded_snapshot.coredns.as_mut().unwrap().spec.replicas = None;
     assert_eq!(problems(&degraded_snapshot), ["Warn coredns-ready kube-system/coredns"]);
+
     let mut no_endpoints = healthy_snapshot();
     no_endpoints.dns_endpoints = Ok(vec![]);
     assert_eq!(problems(&no_endpoints), ["Fail dns-endpoints kube-system/kube-dns"]);
+
     let mut bad_service = healthy_snapshot();
     bad_service.dns_service.as_mut().unwrap().spec.cluster_ips = vec!["10.97.0.10".to_owned()];
     assert_eq!(problems(&bad_service), ["Fail dns-service kube-system/kube-dns"]);
@@ -250,12 +260,15 @@ fn checks_calico_pools_and_readiness() {
     };
     assert_eq!(pools(&["10.244.0.0/16", "fd00::/48"]), Vec::<String>::new());
     assert_eq!(pools(&["10.244.0.0/17", "10.244.128.0/17"]), ["Warn calico-pool cluster"]);
+
     for cidrs in [&["192.168.0.0/16"][..], &[], &["10.244.0.0/16", "192.168.0.0/16"], &["10.0.0.0/8"]] {
         assert_eq!(pools(cidrs), ["Fail calico-pool cluster"], "{cidrs:?}");
     }
+
     let mut partly_ready = healthy_snapshot();
     partly_ready.calico.as_mut().unwrap().status.number_ready = 4;
     assert_eq!(problems(&partly_ready), ["Fail calico-ready calico-node"]);
+
     let mut no_pools = healthy_snapshot();
     no_pools.pools = Err(FetchError { message: "answered 404".to_owned(), is_not_found: true });
     assert_eq!(problems(&no_pools), ["Unknown calico-pool cluster"]);
@@ -272,6 +285,7 @@ fn only_pools_for_pods_are_compared_with_the_platform() {
     for uses in ["LoadBalancer", "Tunnel"] {
         assert_eq!(problems(&with_pool("192.0.2.0/28", &[uses])), Vec::<String>::new(), "{uses}");
     }
+
     assert_eq!(problems(&with_pool("192.0.2.0/28", &["Tunnel", "Workload"])), ["Fail calico-pool cluster"]);
     let mut without_pods = with_pool("10.244.0.0/16", &["LoadBalancer"]);
     without_pods.pools.as_mut().unwrap().retain(|pool| !pool.spec.allowed_uses.is_empty());
@@ -284,6 +298,7 @@ fn reports_clock_skew() {
     skewed_snapshot.servers[2] = server("cp3");
     skewed_snapshot.servers[2].date = Some((NOW + Duration::from_secs(104), NOW + Duration::from_secs(100)));
     assert_eq!(problems(&skewed_snapshot), ["Fail api-clock cp3"]);
+
     let with_renew_time = |text: &str| {
         let mut snapshot = healthy_snapshot();
         snapshot.leases.as_mut().unwrap()[3].spec.renew_time = Some(text.to_owned());
@@ -324,6 +339,7 @@ fn calico_settings_that_differ_from_the_platform_are_reported() {
             "env": [{"name": "IP_AUTODETECTION_METHOD", "value": method}]}]}}});
         problems(&snapshot)
     };
+
     assert_eq!(with_settings(26, "CrossSubnet", "v3.31.7", "kubernetes-internal-ip"), Vec::<String>::new());
     let expected = [
         "Fail calico-block-size pool",
@@ -332,6 +348,7 @@ fn calico_settings_that_differ_from_the_platform_are_reported() {
         "Fail calico-autodetect calico-node",
     ];
     assert_eq!(with_settings(24, "Never", "v3.29.0", "first-found"), expected);
+
     let wireguard_problems = problems_with_node("w1", |node| {
         node["metadata"]["annotations"] = json!({"projectcalico.org/WireguardPublicKey": "k"});
     });

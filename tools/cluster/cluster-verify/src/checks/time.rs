@@ -44,6 +44,7 @@ pub(super) fn check(nodes: &[Node], snapshot: &Snapshot, max_skew: Duration) -> 
             ),
         });
     }
+
     findings
 }
 
@@ -69,9 +70,11 @@ fn check_node_clock(node: &Node, lease: Option<&Lease>, now: SystemTime, max_ske
     if !node.is_ready() {
         return NODE_CLOCK_RULE.unknown(name, "it is not ready, and may have stopped renewing its lease");
     }
+
     let renew_interval =
         Duration::from_secs(u64::from(lease.spec.lease_duration_seconds.unwrap_or(DEFAULT_LEASE_SECS) / 4));
     let offset = ClockOffset::between(renewed_at, now);
+
     // Allow the kubelet up to two renewal intervals.
     let is_ok = if offset.is_ahead {
         offset.magnitude <= max_skew

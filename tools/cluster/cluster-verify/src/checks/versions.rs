@@ -37,6 +37,7 @@ pub(super) fn check(platform: &Platform, nodes: &[Node], servers: &[ApiServer]) 
     };
     let mut findings = Vec::new();
     let mut api_versions = Vec::new();
+
     for server in servers {
         let Some(platform_version) = expected_version(&server.name) else { continue };
         findings.push(match &server.version {
@@ -53,6 +54,7 @@ pub(super) fn check(platform: &Platform, nodes: &[Node], servers: &[ApiServer]) 
             }
         });
     }
+
     for node in nodes {
         let kubelet_version = &node.status.node_info.kubelet_version;
         if let Some(platform_version) = expected_version(&node.metadata.name) {
@@ -65,15 +67,18 @@ pub(super) fn check(platform: &Platform, nodes: &[Node], servers: &[ApiServer]) 
             });
         }
     }
+
     let (Some(oldest_api), Some(newest_api)) = (api_versions.iter().min(), api_versions.iter().max()) else {
         return findings;
     };
+
     let api_version_list = comma_list(api_versions.iter().map(|(major, minor)| format!("v{major}.{minor}")));
     findings.push(
         API_SKEW_RULE
             .pass_if(CLUSTER_TARGET, oldest_api.0 == newest_api.0 && newest_api.1 - oldest_api.1 <= 1)
             .with_current(api_version_list),
     );
+
     for node in nodes {
         let Some(kubelet) = major_minor(&node.status.node_info.kubelet_version) else { continue };
         let is_within_skew =
@@ -85,9 +90,11 @@ pub(super) fn check(platform: &Platform, nodes: &[Node], servers: &[ApiServer]) 
             oldest_api.0,
             oldest_api.1
         );
+
         let kubelet_release = format!("v{}.{}", kubelet.0, kubelet.1);
         // A kubelet must not be newer than the oldest API server.
         let status = if is_within_skew { Status::Pass } else { Status::Fail };
+
         findings.push(
             KUBELET_SKEW_RULE
                 .finding(&node.metadata.name, status)
@@ -95,6 +102,7 @@ pub(super) fn check(platform: &Platform, nodes: &[Node], servers: &[ApiServer]) 
                 .with_expected(allowed_range),
         );
     }
+
     findings
 }
 

@@ -30,6 +30,7 @@ pub(super) fn check(
             VIP_HOLDER_RULE.not_applicable(CLUSTER_TARGET, reason),
         ];
     }
+
     let mut findings: Vec<_> = servers.iter().map(|server| api::check_ready(&VIP_API_RULE, server)).collect();
     if platform.has_balancers() {
         findings.extend(platform.network.vips.iter().map(|vip| check_holder(platform, *vip, vip_records)));
@@ -49,11 +50,13 @@ fn check_holder(platform: &Platform, vip: IpAddr, vip_records: Option<&[(Option<
     let host_label = |host: &Option<String>| host.clone().unwrap_or_else(|| "a balancer".to_owned());
     let holders: Vec<_> =
         address_records.iter().filter(|(_, r)| r.local).map(|(host, _)| host_label(host)).collect();
+
     let unreported_balancers: Vec<_> = platform
         .balancers()
         .filter(|host| !address_records.iter().any(|(reporter, _)| reporter.as_ref() == Some(&host.name)))
         .map(|host| host.name.as_str())
         .collect();
+
     let has_verdict = |verdict| address_records.iter().any(|(_, record)| record.verdict == verdict);
     let non_balancers: Vec<_> = holders
         .iter()

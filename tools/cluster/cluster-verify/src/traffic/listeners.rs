@@ -39,9 +39,11 @@ fn check_one(platform: &Platform, listener: &Listener, vip: IpAddr) -> Finding {
     if result.is_err() && !workers.any(|ip| connect(ip, listener.node_port).is_ok()) {
         return RULE.not_applicable(&target, &format!("nothing serves node port {}", listener.node_port));
     }
+
     while result.is_err() && retry.wait(None).is_ok() {
         result = connect(vip, listener.port);
     }
+
     Finding {
         current: result.as_ref().err().map(ToString::to_string),
         ..RULE.pass_if(&target, result.is_ok())

@@ -79,10 +79,12 @@ impl Round {
             let names: BTreeSet<_> = found.map(|(_, target)| &target.name).collect();
             if names.is_empty() { None } else { Some(comma_list(names)) }
         };
+
         let silent = names(Outcome::Failed).map(|names| format!("no response from {names}"));
         let limited =
             names(Outcome::SmallOnly).map(|names| format!("only small packets arrive from {names}"));
         let failure = rule.pass_if(node, false);
+
         Some(match (silent, limited) {
             (None, None) => {
                 rule.pass_if(node, true).with_current(format!("reaches {}", names(Outcome::Passed)?))
@@ -110,9 +112,11 @@ pub(super) fn choose(platform: &Platform, pods: &[Pod], index: usize, services: 
         let addresses = peer.status.addresses.iter();
         targets.extend(addresses.map(|address| target("pod", peer.spec.node_name.clone(), address.ip, PORT)));
     }
+
     targets.extend(services.iter().filter(has_family).map(|ip| target("service", ip.to_string(), *ip, PORT)));
     let address = format!("kubernetes.default.svc.{}.", platform.network.dns_domain);
     targets.push(Target { kind: "dns", name: "the cluster's DNS".into(), address });
+
     let vips = platform.network.vips.iter().filter(has_family).filter(|_| platform.has_balancers());
     targets.extend(vips.map(|ip| target("balancer", ip.to_string(), *ip, platform.balanced_port())));
     targets

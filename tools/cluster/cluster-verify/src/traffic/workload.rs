@@ -84,6 +84,7 @@ impl<'a> Workload<'a> {
             created: Vec::new(),
             service_addresses: Vec::new(),
         };
+
         let mut idle_pod = pod_spec(&[], image);
         idle_pod["restartPolicy"] = "Never".into();
         let spec = json!({"parallelism": 0, "completions": 1, "activeDeadlineSeconds": LIFETIME_S,
@@ -94,11 +95,13 @@ impl<'a> Workload<'a> {
         let labels = json!({LABEL: job.name});
         let metadata = json!({"name": job.name, "labels": labels,
             "ownerReferences": [{"apiVersion": "batch/v1", "kind": "Job", "name": job.name, "uid": job.uid}]});
+
         workload.name = job.name;
         let spec =
             json!({"selector": labels, "ports": [{"port": PORT}], "ipFamilyPolicy": "PreferDualStack"});
         let addresses = workload.add("/api/v1", "services", &metadata, &spec)?.spec.cluster_ips;
         workload.service_addresses = addresses.iter().filter_map(|address| address.parse().ok()).collect();
+
         let spec = json!({"selector": {"matchLabels": labels},
             "template": {"metadata": {"labels": labels}, "spec": pod_spec(nodes, image)}});
         workload.add("/apis/apps/v1", "daemonsets", &metadata, &spec)?;
@@ -156,6 +159,7 @@ impl Drop for Workload<'_> {
                 ));
             }
         }
+
         let started_at = Instant::now();
         // The pods have no state, so no kubelet needs to confirm their end. That of a failed node never would.
         while let Some(pods) =
@@ -175,6 +179,7 @@ fn pod_spec(nodes: &[Node], image: &str) -> Value {
         |node: &Node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node.metadata.name]});
     let term = json!({"matchExpressions": [{"key": "kubernetes.io/os", "operator": "In", "values": ["linux"]}],
         "matchFields": nodes.iter().filter(|node| !node.is_ready()).map(avoid).collect::<Vec<_>>()});
+
     json!({
         "automountServiceAccountToken": false, "enableServiceLinks": false, "terminationGracePeriodSeconds": 1,
         "tolerations": [{"operator": "Exists"}],

@@ -39,6 +39,7 @@ impl Reports {
                 known.saved_at = saved_at;
             }
         }
+
         reports
     }
 }
@@ -67,6 +68,7 @@ pub(super) fn note_claims_without_store(claims: &[&Metadata]) -> Option<Finding>
     let mut finding = warning("claims-without-backup", "persistentvolumeclaims", why);
     finding.severity = Severity::Info;
     finding.fix("add cluster.backup.offsite, or say why they need none in their annotation bareplane/backup");
+
     let names =
         claims.iter().take(MAX_NAMED_CLAIMS).map(|claim| format!("{}/{}", claim.namespace, claim.name));
     Some(finding.with_current(comma_list(names)))
@@ -130,6 +132,7 @@ mod tests {
             let report = json!({"since": NOW - since_hours * HOUR, "claims": claims}).to_string();
             from_value(json!({"metadata": {"annotations": {"bareplane/volume-backups": report}}})).unwrap()
         };
+
         let claim = from_value(json!({"uid": "uid", "creationTimestamp": "1970-01-01T00:00:00Z"})).unwrap();
         let reports = Reports::new(&attempts.iter().map(node).collect::<Vec<_>>());
 

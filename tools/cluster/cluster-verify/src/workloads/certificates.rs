@@ -32,6 +32,7 @@ pub(super) fn check(Object { metadata, status, .. }: &Object<Issuance>, clock: C
     if clock.age(&status.renewal_time)? <= RENEWAL_GRACE {
         return None;
     }
+
     Some(failure(
         "managed-certificate",
         &target,

@@ -71,6 +71,7 @@ fn longest_pause(schedule: &str) -> Duration {
         .filter(|field| !field.contains("TZ="))
         .map(|field| if field == "?" { "*" } else { field })
         .collect();
+
     Duration::from_mins(match fields[..] {
         ["*", "*", "*", "*", "*"] => 1,
         [minute, "*", "*", "*", "*"] => step(minute, 60).min(60),
@@ -91,6 +92,7 @@ fn check_active(job: &Job, pods: &Pods, clock: Clock) -> Option<Finding> {
     if job.spec.suspend || job.spec.parallelism == Some(0) {
         return None;
     }
+
     if let Some(worst) = pods.worst.as_ref().filter(|worst| worst.symptom <= Symptom::NotReady) {
         let is_blocked = worst.symptom == Symptom::Blocked;
         let finding = Finding { target, ..worst.finding.clone() };
@@ -106,6 +108,7 @@ fn check_active(job: &Job, pods: &Pods, clock: Clock) -> Option<Finding> {
             ..finding
         });
     }
+
     if job.status.active == 0 && pods.total == 0 && pods.idle_for.unwrap_or(age) >= GRACE {
         return Some(warning(
             JOB_FAILED.check,
@@ -113,6 +116,7 @@ fn check_active(job: &Job, pods: &Pods, clock: Clock) -> Option<Finding> {
             format!("the job {} gets no pod; its events say why", job.metadata.name),
         ));
     }
+
     let why = format!("it has been running for more than {MAX_JOB_HOURS} hours");
     if job.status.active > 0 && age > Duration::from_hours(MAX_JOB_HOURS) {
         Some(warning(JOB_RUNNING.check, &target, why))
@@ -130,6 +134,7 @@ fn check_schedule(CronJob { metadata, spec, status }: &CronJob, clock: Clock) ->
     let succeeded = age(&status.last_successful_time);
     let target = metadata.target("cronjob");
     let patience = 2 * longest_pause(&spec.schedule) + GRACE;
+
     // Times in RFC 3339 and UTC sort as text.
     match (&status.last_schedule_time, status.active.is_empty()) {
         (Some(time), true) if status.last_successful_time.as_ref() < Some(time) => Some(failure(
@@ -160,6 +165,7 @@ pub(super) fn check(
         cron_jobs.iter().map(|cron| (cron.metadata.target("cronjob"), cron)).collect();
     let mut jobs: Vec<_> = jobs.iter().collect();
     jobs.sort_by_key(|job| &job.status.start_time);
+
     let mut findings = Vec::new();
     let mut last_failures = BTreeMap::new();
     for job in jobs {
@@ -167,6 +173,7 @@ pub(super) fn check(
         let schedule = schedules.get(&job_target(job));
         let [failed, complete] =
             ["Failed", "Complete"].map(|kind| condition(&job.status.conditions, kind, "True"));
+
         if failed.or(complete).is_none() {
             findings.extend(check_active(job, &pods, clock));
         } else {
@@ -177,6 +184,7 @@ pub(super) fn check(
             last_failures.insert(job_target(job), failed.filter(|_| !is_outdated).map(|cause| (job, cause)));
         }
     }
+
     let report = |(target, failed): (String, Option<(&Job, &Condition)>)| {
         let (job, cause) = failed?;
         let why = format!("it has failed: {:.300}", cause.message);

@@ -104,6 +104,7 @@ pub(super) fn check_autoscaler(
     let Scaling { conditions, current_replicas, desired_replicas } = status;
     let failed =
         ["AbleToScale", "ScalingActive"].iter().find_map(|kind| condition(conditions, kind, "False"));
+
     // It is also limited at its minimum, by the pace that `behavior` sets, and if it is pinned.
     let is_at_maximum = |limit: &&Condition| {
         limit.reason == "TooManyReplicas" && spec.max_replicas != spec.min_replicas.or(Some(1))

@@ -188,6 +188,7 @@ impl PodIndex {
                 None
             }
         };
+
         Self {
             clock,
             dead_nodes: nodes.iter().filter_map(dead_for).collect(),
@@ -205,15 +206,18 @@ impl PodIndex {
         if metadata.labels.traffic_check.is_some() || metadata.labels.claim_helper.is_some() {
             return;
         }
+
         self.claims.add(pod);
         let is_batch = spec.restart_policy.as_ref().is_some_and(|policy| policy != "Always")
             || metadata.controller().is_some_and(|owner| owner.kind == "Job");
         let has_ended = matches!(&*status.phase, "Succeeded" | "Failed");
         let is_deleted = metadata.deletion_timestamp.is_some();
+
         // Such a task has reported its end to its caller.
         if has_ended && is_batch && metadata.controller().is_none() && !is_deleted {
             return;
         }
+
         let target = owner(pod);
         let age = self.clock.age(&metadata.creation_timestamp).unwrap_or_default();
         let readiness = status.conditions.iter().find(|condition| condition.kind == "Ready");
@@ -232,6 +236,7 @@ impl PodIndex {
                 .copied()
                 .or(readiness.and_then(|ready| self.clock.age(&ready.changed_at))),
         };
+
         let changed_for = changed_for.unwrap_or(age);
         let trouble = self.trouble(pod, &target, [age, changed_for], is_batch).filter(|trouble| {
             !has_ended || [Symptom::Failed, Symptom::Terminating].contains(&trouble.symptom)
@@ -240,11 +245,13 @@ impl PodIndex {
         pods.is_batch |= is_batch;
         pods.total += u32::from(!has_ended && !is_deleted);
         pods.ready += u32::from(is_ready);
+
         let idle_for = if is_ready { changed_for.min(age) } else { age };
         pods.idle_for = Some(pods.idle_for.map_or(idle_for, |other| other.min(idle_for)));
         if !is_ready && !has_ended && (!is_deleted || changed_for < GRACE) {
             pods.unready_for = pods.unready_for.max(Some(changed_for));
         }
+
         let rank = |trouble: &Trouble| (trouble.symptom, !trouble.is_lasting);
         pods.worst = pods.worst.take().into_iter().chain(trouble).min_by_key(rank);
     }
@@ -270,6 +277,7 @@ impl PodIndex {
                 Some(Origin::DeadNode(&spec.node_name)),
             );
         }
+
         if let Some(overdue) = self.clock.age(&metadata.deletion_timestamp) {
             let finding = warning(
                 alarms::POD_TERMINATING.check,
@@ -282,6 +290,7 @@ impl PodIndex {
                 None
             };
         }
+
         if status.phase == "Failed" {
             let finding = warning("pod-failed", target, "it has failed, and nothing replaces it");
             return if metadata.controller().is_none() {
@@ -290,6 +299,7 @@ impl PodIndex {
                 None
             };
         }
+
         let containers = status.init_container_statuses.iter().chain(&status.container_statuses);
         let restart = containers
             .clone()
@@ -298,6 +308,7 @@ impl PodIndex {
         let unmet = |kind: &str| {
             status.conditions.iter().find(|condition| condition.kind == kind && condition.status != "True")
         };
+
         let waiting =
             containers.filter_map(|container| Some((container.state.waiting.as_ref()?, &container.image)));
         let cannot_start =
@@ -346,6 +357,7 @@ impl PodIndex {
         let last_end = last_state.terminated.as_ref().filter(|end| end.is_crash() && *restart_count >= 2);
         let times =
             last_end.and_then(|end| self.clock.age(&end.started_at).zip(self.clock.age(&end.finished_at)));
+
         // A control plane's components exit whenever they lose their lease or etcd, and each reboot adds to their count. So
         // one such end says nothing about the earlier ones.
         let is_static = pod.metadata.controller().is_some_and(|owner| owner.kind == "Node");
@@ -361,6 +373,7 @@ impl PodIndex {
             Some((_, ended)) if ended < GRACE => Symptom::Restarted,
             _ => return None,
         };
+
         let pod_name = &pod.metadata.name;
         let namespace = &pod.metadata.namespace;
         let reason = last_end.map_or_default(|end| format!(", last with {}", end.reason));

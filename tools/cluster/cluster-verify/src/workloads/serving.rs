@@ -82,6 +82,7 @@ pub(super) fn check_pods(target: &str, pods: &Pods) -> Option<Finding> {
         () if pods.is_batch => worst.is_lasting && pods.idle_for >= Some(GRACE),
         () => worst.is_lasting,
     };
+
     let impact = if is_outage && pods.total > 1 {
         format!("none of its {} pods is ready; ", pods.total)
     } else {
@@ -108,6 +109,7 @@ pub(super) fn check(
     } else {
         spec.replicas.unwrap_or(1)
     };
+
     let available = status.available_replicas;
     let age = clock.age(&metadata.creation_timestamp).unwrap_or_default();
     let progress = status
@@ -116,8 +118,10 @@ pub(super) fn check(
         .find(|condition| condition.kind == "Progressing")
         .map_or("", |progress| &progress.reason);
     let is_rolling = !["", "NewReplicaSetAvailable", "DeploymentPaused"].contains(&progress);
+
     let refusal = condition(&status.conditions, "ReplicaFailure", "True");
     let is_stalled = pods.idle_for.unwrap_or(age) >= GRACE;
+
     // A pod that is ready serves, also before `minReadySeconds` have passed.
     let is_outage = desired > 0 && available == 0 && pods.ready == 0;
     let target = format!("{}/{}", metadata.namespace, metadata.name);
@@ -129,6 +133,7 @@ pub(super) fn check(
             cause.as_deref().unwrap_or(if is_rolling { ", during a rollout" } else { "" })
         )
     };
+
     let is_updated_by_hand = spec.paused
         || spec.update_strategy.r#type == "OnDelete"
         || spec.update_strategy.rolling_update.partition > 0;
@@ -166,6 +171,7 @@ pub(super) fn check(
         )),
         () => None,
     };
+
     let is_lasting = own.as_ref().is_some_and(|(_, is_lasting)| *is_lasting)
         || !is_outage && pods.worst.as_ref().is_some_and(|worst| worst.is_lasting);
     let reference = pods.worst.as_ref().and_then(|worst| worst.finding.reference.clone());

@@ -67,6 +67,7 @@ fn a_container_that_is_killed_again_and_again_is_found_while_it_runs() {
             .map(|finding| finding.severity)
     };
     assert_eq!(level("19:38", "19:49"), Some(Severity::Medium));
+
     // It has outlived its last run by far; or that was a failed start; or it had run for hours.
     assert_eq!(
         [level("19:00", "19:11"), level("19:55", "19:55"), level("10:00", "19:55")],
@@ -93,6 +94,7 @@ fn a_dead_node_and_a_registry_are_named_as_causes() {
         cause(&[("nodes", json!({"metadata": {"name": "w2"}})), pod(true, "w2", &json!({}))]),
         "node/w2"
     );
+
     let pull = |image| {
         [pod(false, "w1", &json!({"image": image, "state": {"waiting": {"reason": "ImagePullBackOff"}}}))]
     };
@@ -112,6 +114,7 @@ fn a_failed_run_counts_until_a_later_one_succeeds_or_the_cron_job_is_suspended()
         let cron_job = json!({"metadata": {"namespace": "shop", "name": "bill"}, "spec": {"suspend": suspend}, "status": {"lastSuccessfulTime": at("06:00")}});
         names(&runs.iter().map(job).chain([("cronjobs", cron_job)]).collect::<Vec<_>>())
     };
+
     assert!(
         check(&[("05:00", "Failed")], false).is_empty() && check(&[("11:00", "Failed")], true).is_empty()
     );
@@ -162,6 +165,7 @@ fn an_autoscaler_warns_only_at_a_maximum_above_its_minimum() {
         )])
         .is_empty()
     };
+
     let limits =
         [("TooManyReplicas", 1), ("TooManyReplicas", 3), ("TooFewReplicas", 1), ("ScaleDownLimit", 1)];
     assert_eq!(limits.map(is_reported), [true, false, false, false]);

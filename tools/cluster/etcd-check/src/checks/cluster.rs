@@ -47,6 +47,7 @@ fn check_quorum(survey: &Survey) -> Finding {
             (Status::Fail, Severity::Critical, "without a majority of the voters nothing can be written")
         }
     };
+
     let mut finding = finding(CLUSTER_TARGET, "quorum", status, severity, reason);
     finding.current = Some(format!("{} of {} voters answer", quorum.alive, quorum.voters));
     finding.want = if quorum.voters > 0 { Some(format!("at least {}", quorum.majority())) } else { None };
@@ -67,6 +68,7 @@ fn check_leader(survey: &Survey) -> Finding {
             None => leaderless_members.push(display_name(node)),
         }
     }
+
     let leader_name = |leader: &u64| {
         let leader_node =
             survey.nodes.iter().find(|node| node.member.as_ref().is_some_and(|m| m.id == *leader));
@@ -83,11 +85,13 @@ fn check_leader(survey: &Survey) -> Finding {
             "members follow different leaders: an election is going on, or the network is split",
         ),
     };
+
     let mut finding = finding(CLUSTER_TARGET, "leader", status, Severity::Critical, reason);
     let mut leader_list = leaders.join(", ");
     if !leaderless_members.is_empty() && !leaders.is_empty() {
         leader_list = format!("{leader_list}; none for {}", leaderless_members.join(", "));
     }
+
     finding.current = Some(leader_list).filter(|leader_list| !leader_list.is_empty());
     finding
 }

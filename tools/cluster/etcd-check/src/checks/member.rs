@@ -38,6 +38,7 @@ pub(super) fn findings(node: &NodeState, survey: &Survey) -> Vec<Finding> {
         (None, Some(member)) if !member.has_started() => findings.push(unstarted_finding(node, member)),
         (None, _) => findings.push(unreachable_finding(node)),
     }
+
     if node.member.as_ref().is_some_and(|member| member.is_learner && member.has_started()) {
         let reason = "a learner has no vote and serves no linearizable read";
         let mut learner_finding =
@@ -57,6 +58,7 @@ fn unstarted_finding(node: &NodeState, member: &Member) -> Finding {
     } else {
         "a voter that never started counts towards the majority, but does not vote"
     };
+
     let severity = if member.is_learner { Severity::High } else { Severity::Critical };
     let mut finding = finding(display_name(node), "unstarted", Status::Fail, severity, reason);
     finding.current = Some(format!("{kind} at {}", member.peer_urls.join(", ")));
@@ -71,11 +73,13 @@ fn unreachable_finding(node: &NodeState) -> Finding {
     } else {
         Severity::High
     };
+
     let (failure_text, reason) = match (&node.failure, &node.member) {
         (Some((_, text)), Some(_)) => (text.clone(), "the member does not answer"),
         (Some((_, text)), None) => (text.clone(), "no answer, and the endpoint matches no known member"),
         (None, _) => ("no client URL is known".to_owned(), "no endpoint could be asked"),
     };
+
     let status = if node.failure.is_some() { Status::Fail } else { Status::Unknown };
     let mut finding = finding(display_name(node), "unreachable", status, severity, reason);
     finding.current = Some(match &node.endpoint {
@@ -125,10 +129,12 @@ fn check_lag(node: &NodeState, response: &MemberResponse, survey: &Survey) -> Ve
         lag.want = Some(format!("at most {LAG_TOLERANCE_ENTRIES}"));
         if gap > LAG_TOLERANCE_ENTRIES { Some(lag) } else { None }
     };
+
     let raft_lag_reason =
         "it lags behind; more than 5000 entries behind, it needs a full snapshot to catch up";
     let apply_lag_reason =
         "it applies entries slower than the cluster commits; more than 5000 behind, it refuses requests";
+
     [
         lag_finding("raft-lag", raft_lag, CATCH_UP_ENTRIES, raft_lag_reason),
         lag_finding("apply-lag", unapplied_entries, MAX_APPLY_GAP, apply_lag_reason),
@@ -143,6 +149,7 @@ fn check_database_size(node: &NodeState, response: &MemberResponse) -> Vec<Findi
     let reported_quota = status.quota_bytes.or(response.metrics.and_then(|metrics| metrics.quota_bytes));
     let quota = reported_quota.filter(|quota| *quota > 0).unwrap_or(DEFAULT_QUOTA_BYTES);
     let mut findings = Vec::new();
+
     // The whole file counts against the quota, including its free pages.
     let percent = status.db_bytes.saturating_mul(100) / quota;
     if percent >= 80 {
@@ -163,6 +170,7 @@ fn check_database_size(node: &NodeState, response: &MemberResponse) -> Vec<Findi
         quota_finding.reference = Some("https://etcd.io/docs/v3.6/op-guide/maintenance/#space-quota".into());
         findings.push(quota_finding);
     }
+
     let used_bytes = status.db_in_use_bytes.unwrap_or(status.db_bytes);
     if status.db_bytes > MIN_DEFRAG_BYTES && used_bytes < status.db_bytes / 2 {
         let reason = "more than half of the database is free space, which counts against the quota";
@@ -174,6 +182,7 @@ fn check_database_size(node: &NodeState, response: &MemberResponse) -> Vec<Findi
             Some("etcdctl defrag, one member after the other, the leader last".into());
         findings.push(fragmentation_finding);
     }
+
     findings
 }
 
@@ -187,6 +196,7 @@ fn check_alarms(node: &NodeState, response: &MemberResponse) -> Vec<Finding> {
         let reason = "the member did not report its alarms";
         return vec![finding(display_name(node), "alarm", Status::Unknown, Severity::High, reason)];
     };
+
     let own_alarms =
         alarms.iter().filter(|alarm| alarm.member_id == response.status.member_id || alarm.member_id == 0);
     own_alarms
@@ -204,6 +214,7 @@ fn check_alarms(node: &NodeState, response: &MemberResponse) -> Vec<Finding> {
                 ),
                 AlarmKind::Other(_) => ("alarm", "the member raised an alarm", "etcdctl alarm list"),
             };
+
             let mut alarm_finding =
                 finding(display_name(node), check, Status::Fail, Severity::Critical, reason);
             alarm_finding.current = Some(alarm_name(alarm.kind));
@@ -220,10 +231,12 @@ fn check_leader_changes(node: &NodeState, response: &MemberResponse) -> Option<F
     let leader_changes = metrics.leader_changes?.saturating_sub(1);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
     let uptime_hours = (now - metrics.started_unix_s?) / 3600.0;
+
     // Average over at least an hour: a recently started member has seen the other members restart.
     let window_hours = uptime_hours.max(1.0);
     #[expect(clippy::cast_precision_loss, reason = "an approximate rate is enough")]
     let changes_per_hour = leader_changes as f64 / window_hours;
+
     if changes_per_hour >= MAX_LEADER_CHANGES_PER_HOUR {
         let reason = "leaders change often: heartbeats come late, from a slow disk or network";
         let mut warning =
@@ -244,6 +257,7 @@ pub(super) fn orphaned_alarms(survey: &Survey) -> Vec<Finding> {
         .into_iter()
         .flatten()
         .filter(|alarm| alarm.member_id != 0 && !responding_ids.contains(&alarm.member_id));
+
     orphans
         .map(|alarm| {
             let reason = "a member that does not answer has raised an alarm";

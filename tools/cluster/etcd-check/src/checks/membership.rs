@@ -33,6 +33,7 @@ fn check_member_lists(survey: &Survey) -> Option<Finding> {
         })
         .map(|(node, _)| display_name(node))
         .collect();
+
     if disagreeing_members.is_empty() {
         return None;
     }
@@ -49,6 +50,7 @@ fn check_removed_members(survey: &Survey) -> Vec<Finding> {
     let removed_members = survey
         .responses()
         .filter(|(node, response)| node.member.is_none() && response.status.cluster_id == members.cluster_id);
+
     removed_members
         .map(|(node, response)| {
             let reason = "it runs, but was removed from the membership";
@@ -70,6 +72,7 @@ fn check_stale_members(survey: &Survey, hosts: &[Host]) -> Vec<Finding> {
             member.peer_hosts().filter_map(|peer| find_host(hosts.iter(), peer)).collect();
         let host_by_name = member.name.as_ref().and_then(|name| hosts.iter().find(|host| host.name == *name));
         let peer_urls = member.peer_urls.join(", ");
+
         match (hosts_by_address.first(), host_by_name) {
             (None, Some(host)) => {
                 let reason = "its peer URL is not an address of its host";
@@ -102,6 +105,7 @@ fn check_stale_members(survey: &Survey, hosts: &[Host]) -> Vec<Finding> {
             _ => {}
         }
     }
+
     findings
 }
 
@@ -116,6 +120,7 @@ fn check_missing_members(survey: &Survey, hosts: &[Host]) -> Vec<Finding> {
                 || peers.any(|peer| find_host(std::iter::once(*host), peer).is_some())
         })
     };
+
     let memberless_hosts = hosts.iter().filter(|host| !has_member(host));
     memberless_hosts
         .map(|host| {

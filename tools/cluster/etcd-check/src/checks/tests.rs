@@ -15,6 +15,7 @@ fn healthy_node(number: u64, size: u64) -> NodeState {
         client_urls: vec![format!("https://10.77.0.2{number}:2379")],
         is_learner: false,
     };
+
     let status = etcd::Status {
         cluster_id: 0xc,
         member_id: number,
@@ -30,6 +31,7 @@ fn healthy_node(number: u64, size: u64) -> NodeState {
         is_learner: false,
         errors: vec![],
     };
+
     let members = Some(Members { cluster_id: 0xc, list: (1..=size).map(member).collect() });
     let consensus = Ok(Duration::from_millis(1));
     NodeState {
@@ -60,6 +62,7 @@ fn survey_with_failures(size: u64, dead: u64) -> Survey {
             response.consensus = Err("no answer in time".into());
         }
     }
+
     survey
 }
 
@@ -89,6 +92,7 @@ fn reports_quorum_for_every_number_of_failed_members() {
         ["quorum Fail cluster", "leader Fail cluster", "unreachable Fail cp2", "unreachable Fail cp3"];
     assert_eq!(problems(&survey_with_failures(3, 2), None), quorum_lost_problems);
     assert_eq!(problems(&survey_with_failures(5, 1), None), ["unreachable Fail cp5"]);
+
     let degraded_problems = ["quorum Warn cluster", "unreachable Fail cp4", "unreachable Fail cp5"];
     assert_eq!(problems(&survey_with_failures(5, 2), None), degraded_problems);
     for dead in [3, 4] {
@@ -107,6 +111,7 @@ fn blocks_backup_on_lost_quorum_or_corruption_only() {
             && !is_blocked(&survey_with_failures(5, 2))
             && is_blocked(&survey_with_failures(3, 2))
     );
+
     let mut corrupt_survey = healthy_survey(3);
     let alarms = [AlarmKind::Nospace, AlarmKind::Corrupt].map(|kind| Alarm { member_id: 3, kind });
     response_mut(&mut corrupt_survey, 3).alarms = Some(alarms[..1].to_vec());
@@ -160,9 +165,11 @@ fn compares_database_size_with_the_reported_or_default_quota() {
         })
     };
     assert_eq!(with_size(1_600, None), [""; 0]);
+
     assert_eq!(with_size(1_640, None), ["db-size Warn cp3"]);
     assert_eq!(with_size(1_640, Some(8 << 10)), [""; 0]);
     assert_eq!(with_size(96, Some(100)), ["db-size Fail cp3"]);
+
     let with_metrics_quota = problems_after(|a| {
         a.status.db_bytes = 1_640 << 20;
         a.status.db_in_use_bytes = Some(1_000 << 20);
@@ -246,16 +253,19 @@ fn reports_stale_and_missing_members_against_the_platform() {
     let third_member = edited_survey.nodes[2].member.as_mut().unwrap();
     third_member.peer_urls = vec!["https://10.77.0.99:2380".into()];
     assert_eq!(problems(&edited_survey, Some(&hosts())), ["peer-url Fail cp3"]);
+
     let third_member = edited_survey.nodes[2].member.as_mut().unwrap();
     third_member.name = Some("old".into());
     assert_eq!(
         problems(&edited_survey, Some(&hosts())),
         ["stale-member Fail old", "missing-member Fail cp3"]
     );
+
     let third_member = edited_survey.nodes[2].member.as_mut().unwrap();
     third_member.name = Some("cp2".into());
     third_member.peer_urls = vec!["https://10.77.0.23:2380".into()];
     assert_eq!(problems(&edited_survey, Some(&hosts())), ["member-name Warn cp2"]);
+
     let two_members = healthy_survey(2);
     assert_eq!(
         problems(&two_members, Some(&hosts())),

@@ -18,6 +18,7 @@ fn platform(version: &str, pins: &[(&str, &str)]) -> Platform {
         }
         host
     });
+
     let document = json!({
         "version": 1,
         "cluster": {"name": "shop", "kubernetes": version},

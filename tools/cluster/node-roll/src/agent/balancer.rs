@@ -92,6 +92,7 @@ fn set_states(haproxy: &Socket, states: &[(ServerName, AdminState)], deadline: I
             .set_server_state(backend, server, state, deadline)
             .context(format!("setting {backend}/{server} to {state}"))?;
     }
+
     Ok(())
 }
 
@@ -99,6 +100,7 @@ fn vrrp_state(vips: &[IpAddr]) -> Vrrp {
     let daemons = Daemon::find_all().unwrap_or_default();
     let mut instances =
         daemons.iter().flat_map(|daemon| daemon.instances(KEEPALIVED_TIMEOUT).unwrap_or_default());
+
     match instances
         .find(|instance| instance.vips.iter().any(|vip| vips.contains(vip)))
         .map(|instance| instance.state)
@@ -123,12 +125,15 @@ fn stop_keepalived(haproxy: &Socket, vips: &[IpAddr], disable: bool) -> Result<V
     if disable {
         systemctl(&["disable", "keepalived"])?;
     }
+
     let local_addresses = balancer::arp_ndp::local_addresses().context("reading the host's addresses")?;
     if !local_addresses.iter().any(|local| vips.contains(&local.address)) {
         return systemctl(&["stop", "keepalived"]).map(|()| Vec::new());
     }
+
     let warnings = quiesce::run(haproxy, vips);
     let result = systemctl(&["stop", "keepalived"]);
+
     // The hold expires anyway, and was reported if it could not be made.
     let _ = nft(kubeadm::hold::RELEASE);
     result.map(|()| warnings)

@@ -56,6 +56,7 @@ fn dump(family: i32, mut on_message: impl FnMut(&[u8])) -> io::Result<()> {
         SockFlag::SOCK_CLOEXEC,
         SockProtocol::NetlinkSockDiag,
     )?;
+
     let byte = |value: i32| u8::try_from(value).unwrap_or_default();
     let mut request = u32::from(REQUEST_BYTES).to_ne_bytes().to_vec();
     request.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
@@ -64,6 +65,7 @@ fn dump(family: i32, mut on_message: impl FnMut(&[u8])) -> io::Result<()> {
     request.extend([byte(family), byte(IPPROTO_TCP), 1 << (INET_DIAG_INFO - 1), 0]);
     request.extend((1_u32 << TCP_ESTABLISHED).to_ne_bytes());
     request.resize(REQUEST_BYTES.into(), 0);
+
     send(netlink.as_raw_fd(), &request, MsgFlags::empty())?;
     let mut buffer = vec![0; 64 << 10];
     loop {
@@ -94,11 +96,13 @@ fn parse(message: &[u8], is_ipv4: bool) -> Option<(IpAddr, Connection)> {
             field::<16>(message, offset).map(IpAddr::from)
         }
     };
+
     let mut attributes = message.get(MESSAGE_BYTES..)?;
     while u16::from_ne_bytes(field(attributes, 2)?) != INET_DIAG_INFO {
         let length = usize::from(u16::from_ne_bytes(field(attributes, 0)?));
         attributes = attributes.get(length.max(4).next_multiple_of(4)..)?;
     }
+
     let info = |offset: usize| field(attributes, 4 + offset).map(u32::from_ne_bytes);
     let connection = Connection {
         peer: SocketAddr::new(address(PEER_ADDRESS)?, u16::from_be_bytes(field(message, PEER_PORT)?)),
@@ -128,10 +132,12 @@ mod tests {
                 .find(|connection| connection.peer == peer)
                 .unwrap()
         };
+
         client.write_all(b"?").unwrap();
         server.peek(&mut [0]).unwrap();
         assert!(server_side().has_queued_data);
         server.read_exact(&mut [0]).unwrap();
+
         // The kernel's clock ticks at least every 10 ms.
         std::thread::sleep(Duration::from_millis(30));
         server.write_all(b"!").unwrap();

@@ -34,6 +34,7 @@ pub(super) fn answer_api(root: &Path, server: SocketAddr, request: ApiRequest) -
     let deadline = Instant::now() + REQUEST_TIMEOUT;
     let bulk_deadline = Instant::now() + BULK_TIMEOUT;
     let pods = Pods { api: &api, deadline: bulk_deadline };
+
     match request {
         ApiRequest::Ready => {
             let health = api.health("/readyz", Instant::now() + PROBE_TIMEOUT).context(context)?;

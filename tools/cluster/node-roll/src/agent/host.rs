@@ -126,5 +126,6 @@ pub(super) fn stop_api_server(root: &Path, pid: u32, grace_period: Duration) -> 
             thread::sleep(EXIT_POLL_INTERVAL);
         }
     }
+
     if is_running() { Err(Failure::unavailable("timeout", "the API server does not exit")) } else { Ok(()) }
 }

@@ -66,6 +66,7 @@ pub(crate) fn serve(root: &Path, out: &mut Out) -> cli::Result {
         let request = serde_json::from_str(&line).invalid("reading a request").map_err(Failure::from);
         reply(request.and_then(|request| agent.answer(request)))?;
     }
+
     Ok(Answer::Yes)
 }
 
@@ -194,6 +195,7 @@ impl Agent {
         if stored.as_ref().is_some_and(|stored| stored.epoch > journal.epoch) {
             return Err(Failure::new(Kind::Unavailable, LOCKED, "another run has taken the roll over"));
         }
+
         let store = JournalStore::open(self.root.join(JOURNAL_DIR), true).context("opening the journal")?;
         store.save(journal).context("saving")?;
         let has_just_finished = journal.is_finished && stored.is_some_and(|stored| !stored.is_finished);

@@ -69,6 +69,7 @@ impl Pods<'_> {
             objects.budgets = self.list("/apis/policy/v1/poddisruptionbudgets", "")?;
             objects.volumes = self.list("/api/v1/persistentvolumes", "")?;
         }
+
         Ok(forecast::findings(&objects, turns))
     }
 
@@ -95,6 +96,7 @@ impl Pods<'_> {
         let ids: BTreeSet<_> =
             ids.map_or_else(|| pods.iter().filter_map(WorkloadId::from_pod).collect(), BTreeSet::from_iter);
         let evictable = drain::evictable_pods(&pods).map(|pod| pod.metadata.uid.clone());
+
         Ok(NodePods {
             evictable: evictable
                 .filter(|uid| selected.as_ref().is_none_or(|uids| uids.contains(uid)))
@@ -121,6 +123,7 @@ impl Pods<'_> {
                 self.list(&format!("/api/v1/namespaces/{}/pods", id.namespace), &spec.selector.to_query())?;
             (&listed[..], spec.replicas)
         };
+
         let replica = |pod: &Pod| Replica {
             uid: pod.metadata.uid.clone(),
             state: ReplicaState::from_pod(pod),

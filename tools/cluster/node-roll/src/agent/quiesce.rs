@@ -61,6 +61,7 @@ fn close_all(haproxy: &Socket, vips: &[IpAddr]) -> Result {
             if connections.is_empty() || started_at.elapsed() >= limit {
                 return Ok(connections.is_empty());
             }
+
             // The busiest connections have the shortest idle moments.
             connections.sort_by_key(|connection| connection.since_sent);
             for connection in connections.iter().take_while(|_| read_at.elapsed() < MAX_READING_AGE) {
@@ -71,6 +72,7 @@ fn close_all(haproxy: &Socket, vips: &[IpAddr]) -> Result {
             thread::sleep(POLL_INTERVAL);
         }
     };
+
     let is_empty = close_until(HANDSHAKE_TIME, &|session, connection| {
         session.is_long_lived && is_best_moment(connection)
     })? || close_until(MAX_WAIT, &|_, connection| is_idle(connection))?;
@@ -81,6 +83,7 @@ fn close_all(haproxy: &Socket, vips: &[IpAddr]) -> Result {
             close(haproxy, sessions.remove(&connection.peer));
         }
     }
+
     Ok(())
 }
 

@@ -141,6 +141,7 @@ fn workloads_that_lose_all_ready_replicas_are_named() {
     for pod in &mut shared.pods {
         pod.spec.volumes = parse(json!([{"persistentVolumeClaim": {"claimName": "data"}}]));
     }
+
     shared.volumes = parse(
         json!([{"spec": {"claimRef": {"namespace": "shop", "name": "data"}, "nodeAffinity": {
         "required": {"nodeSelectorTerms": [{"matchExpressions": [{"key": "host", "operator": "In", "values": ["w1"]}]}]}}}}]),

@@ -20,6 +20,7 @@ impl Roll<'_> {
         if schedule.nodes.is_empty() || (drain.is_none() && !may_reboot) {
             return Ok(());
         }
+
         let node_of = |host: &&Host| schedule.nodes.get(host.name.as_str()).cloned();
         let host_of =
             |node: &str| schedule.nodes.iter().find(|(_, name)| *name == node).map(|(host, _)| *host);
@@ -30,6 +31,7 @@ impl Roll<'_> {
             let request = ApiRequest::Forecast(turns.clone());
             let findings: Vec<NodeFinding> =
                 self.cluster.retry(timeout, || self.cluster.api("", &request))?;
+
             // The roll skips a dead worker, so its pods stop nothing.
             let mut blocked: Vec<_> = findings
                 .iter()
@@ -37,6 +39,7 @@ impl Roll<'_> {
                 .map(|(node, _)| node.clone())
                 .collect();
             blocked.dedup();
+
             let are_dead = self
                 .cluster
                 .in_parallel(&blocked, |node| host_of(node).is_some_and(|host| self.is_dead_worker(host)));
@@ -45,6 +48,7 @@ impl Roll<'_> {
                 .zip(are_dead)
                 .filter_map(|(node, is_dead)| if is_dead { Some(node) } else { None })
                 .collect();
+
             if dead.is_empty() {
                 break findings;
             }
@@ -55,6 +59,7 @@ impl Roll<'_> {
         for (node, finding) in findings.iter() {
             self.reporter.emit(host_of(node), finding)?;
         }
+
         forecast::check(&findings)
     }
 

@@ -93,11 +93,13 @@ impl Application {
             is_local: pod.node.as_deref() == Some(node),
             container_id: String::new(),
         };
+
         let workload = |kind: &str, pods: &[Pod]| Workload {
             id: WorkloadId { namespace: "shop".into(), kind: kind.into(), name: "web".into() },
             desired: Some(pods.len()),
             replicas: pods.iter().map(replica).collect(),
         };
+
         let ready_at = self.daemons_ready_at.get(node).copied().unwrap_or_default();
         let daemon = Pod { uid: "daemon".into(), node: Some(node.into()), ready_at };
         let local_pods = self.pods.iter().filter(|pod| pod.node.as_deref() == Some(node));

@@ -71,6 +71,7 @@ fn roll(cluster: &Simulation, command_line: &str) -> Run {
     else {
         panic!("not the operator's command")
     };
+
     let platform = cluster.world().platform.clone();
     let records = Mutex::new(Vec::new());
     let result = match panic::catch_unwind(AssertUnwindSafe(|| {
@@ -124,6 +125,7 @@ fn leftovers(cluster: &Simulation) -> Vec<String> {
             found.push(format!("{name} has no keepalived"));
         }
     }
+
     found
 }
 
@@ -233,6 +235,7 @@ fn continues_with_the_member_that_its_own_step_took_down_but_with_no_other() {
     assert_refused(&cluster, "apply -- step", "1 quorum");
     repair(&cluster, "cp3");
     add_fault(&cluster, "cp2", Fault::EtcdDown);
+
     assert_eq!(roll(&cluster, "guard").result, "0");
     assert_eq!(roll(&cluster, "apply -- step").hosts("step", "run"), "cp2");
     repair(&cluster, "cp2");
@@ -287,6 +290,7 @@ fn a_batch_leaves_each_listener_a_server() {
     let mut cluster = cluster(&format!("{DEDICATED} w3:worker w4:worker w5:worker"), LISTENER);
     cluster.max_parallel = 5;
     assert_refused(&cluster, "apply --select role=worker --max-unavailable 100% -- step", "1 guard");
+
     let plan = roll(&cluster, "plan --select role=worker --max-unavailable 50% -- step");
     assert_eq!(plan.records.iter().map(|record| &record["batch"]).collect::<Vec<_>>(), [1, 1, 2, 2, 3]);
     assert_eq!(
@@ -342,6 +346,7 @@ fn another_roll_waits_for_an_unfinished_one_unless_it_has_nothing_to_do() {
     for (name, result) in [("upgrade", "1"), ("upgrade-nodes", "1"), ("up", "0")] {
         assert_eq!(roll(&cluster, &format!("status --name {name}")).result, result, "{name}");
     }
+
     assert_eq!(roll(&cluster, "abort").result, "0");
     assert_unharmed(&cluster, "");
     assert_eq!(roll(&cluster, "apply --reboot").result, "0");
@@ -422,6 +427,7 @@ fn a_stalled_drain_keeps_the_last_replica_in_the_next_run_too() {
         assert_unharmed(&cluster, "");
         assert_eq!(roll(&cluster, "status").records[0]["out_of_service"], serde_json::json!([]));
     }
+
     cluster.world().application.repair();
     assert_eq!(roll(&cluster, "apply --select name=w2 --drain -- step").hosts("step", "run"), "w2");
     assert_unharmed(&cluster, "");
@@ -452,6 +458,7 @@ fn the_document_sets_the_defaults_and_its_check_stops_the_roll() {
     cluster.world().platform.maintenance.allow_downtime = true;
     let check = platform::TurnCheck { command: "test $BAREPLANE_HOST != w1".to_owned(), timeout_s: 2 };
     cluster.world().platform.maintenance.check = Some(check);
+
     for hosts in ["cp1 w1", "w1"] {
         let run = roll(&cluster, "apply -- step");
         assert_eq!(
@@ -459,6 +466,7 @@ fn the_document_sets_the_defaults_and_its_check_stops_the_roll() {
             ("1 check-failed", hosts)
         );
     }
+
     cluster.world().platform.maintenance.check = None;
     assert_eq!(roll(&cluster, "apply -- step").hosts("step", "run"), "lb1");
 }

@@ -97,6 +97,7 @@ impl Simulation {
             has_clients: true,
             quiesced_at: None,
         };
+
         let holder = platform.balancers().next().map(|host| host.name.clone());
         let leader = platform.with_role(Role::Etcd).next().unwrap().name.clone();
         let world = World {
@@ -194,10 +195,12 @@ impl World {
             };
             (backend.to_owned(), self.names(role).into_iter().map(server).collect())
         };
+
         let mut backends = BTreeMap::from([backend(API_BACKEND, Role::ControlPlane)]);
         if self.platform.load_balancing.as_ref().is_some_and(|settings| !settings.listeners.is_empty()) {
             backends.extend([backend(WEB_BACKEND, Role::Worker)]);
         }
+
         let mut balancer = Balancer { backends, vrrp: Vrrp::Backup, keepalived: machine.keepalived };
         balancer.vrrp = match (machine.keepalived.is_active, balancer.serves_without(API_BACKEND, &[])) {
             (false, _) => Vrrp::Stopped,
@@ -227,6 +230,7 @@ impl World {
                 self.harm.push(format!("{old} lost the address under its clients"));
             }
         }
+
         self.holder = holder;
     }
 
@@ -256,6 +260,7 @@ impl World {
         if !self.is_up(name, Fault::Dead) {
             return Err(Failure::unavailable(UNREACHABLE, "no route to host"));
         }
+
         let machine = &self.machines[name];
         match request {
             Request::ReadJournal { .. } => {
@@ -315,6 +320,7 @@ impl World {
                 self.application.restart(name, up_at);
             }
         }
+
         self.changes += 1;
         Ok(Value::Null)
     }
@@ -426,6 +432,7 @@ impl World {
             EtcdRequest::HoldRequests { is_held: true } => self.holding_etcd.extend([origin.to_owned()]),
             EtcdRequest::HoldRequests { is_held: false } => self.holding_etcd.retain(|name| name != origin),
         }
+
         self.changes += 1;
         Ok(Value::Null)
     }
@@ -467,6 +474,7 @@ impl World {
                     Unit { is_active: true, is_enabled: machine.keepalived.is_enabled || *enable };
             }
         }
+
         self.changes += 1;
         reply
     }

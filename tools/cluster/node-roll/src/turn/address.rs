@@ -27,6 +27,7 @@ impl Turn<'_> {
         if !self.operation.hands_over(self.host) {
             return Ok(());
         }
+
         let state = self.retry(|| self.own_state())?;
         if self.progress().stage == Stage::Preparing {
             self.record_foreign_states(&state)?;
@@ -34,6 +35,7 @@ impl Turn<'_> {
         if self.cluster.balancers.len() == 1 || !state.keepalived.is_active {
             return Ok(());
         }
+
         self.step("hand-over", || {
             self.cluster.wait_for(SETTLE_TIMEOUT, || {
                 self.roll.guard_for(&self.cluster.view(self.name)).check_other_balancer(self.host)
@@ -82,6 +84,7 @@ impl Turn<'_> {
             let request = BalancerRequest::SetStates(progress.foreign_states);
             self.retry(|| self.cluster.balancer::<()>(self.name, request.clone()))?;
         }
+
         let Some(stopped) = progress.keepalived else { return Ok(()) };
         self.step("take-back", || {
             let start = BalancerRequest::StartKeepalived { enable: stopped.is_disabled };
@@ -89,6 +92,7 @@ impl Turn<'_> {
                 Some(holder) => self.take_over_from(&holder, start)?,
                 None => self.cluster.balancer::<()>(self.name, start)?,
             }
+
             self.set_states(self.name, &self.progress().withheld, AdminState::Ready)?;
             self.cluster.wait_for(self.operation.timeouts.ready, || {
                 if self.own_state()?.can_hold_address() && self.preempted_holder().is_none() {
@@ -128,6 +132,7 @@ impl Turn<'_> {
             progress.withheld.dedup();
             withheld.clone_from(&progress.withheld);
         })?;
+
         self.set_states(self.name, &withheld, AdminState::Drain)?;
         self.cluster.transport.sleep(KEEPALIVED_START_TIME);
         self.cluster.balancer::<()>(self.name, start)?;
@@ -141,6 +146,7 @@ impl Turn<'_> {
         if !affects_address || self.cluster.balancers.is_empty() {
             return Ok(());
         }
+
         self.retry(|| {
             let states = self.cluster.balancer_states();
             if states.values().flatten().any(|state| state.vrrp == Vrrp::Master && state.can_hold_address()) {

@@ -62,6 +62,7 @@ impl Turn<'_> {
                 progress.api_server_pid = None;
             }
         })?;
+
         for (balancer, servers) in undrained.iter() {
             self.retry(|| self.set_states(balancer, servers, AdminState::Drain))?;
         }
@@ -80,6 +81,7 @@ impl Turn<'_> {
                 ));
             }
         }
+
         Ok(())
     }
 
@@ -88,6 +90,7 @@ impl Turn<'_> {
         let mut drained = self.progress().drained;
         drained.remove(self.name);
         let (stop, stopped) = mpsc::channel::<()>();
+
         thread::scope(|scope| {
             scope.spawn(move || {
                 while stopped.recv_timeout(REDRAIN_INTERVAL) == Err(RecvTimeoutError::Timeout) {
@@ -113,6 +116,7 @@ impl Turn<'_> {
         if progress.drained.is_empty() {
             return Ok(());
         }
+
         self.step("balancer-ready", || {
             for (balancer, servers) in &progress.drained {
                 self.retry(|| self.set_states(balancer, servers, AdminState::Ready))?;

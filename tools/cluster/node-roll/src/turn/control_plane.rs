@@ -28,6 +28,7 @@ impl Turn<'_> {
         if !self.host.has_role(Role::ControlPlane) || !has_other {
             return Ok(());
         }
+
         let current_pid = self.host_state()?.api_server_pid;
         let Some(pid) = progress.api_server_pid.or(current_pid.filter(|_| is_ready(self.name))) else {
             return Ok(());
@@ -41,6 +42,7 @@ impl Turn<'_> {
                 let grace_period = self.operation.timeouts.grace_period;
                 self.cluster.call::<()>(self.name, &Request::StopApiServer { pid, grace_period })?;
             }
+
             self.set_health_checks(true)?;
             if progress.stage == Stage::Preparing && !self.operation.step.is_empty() {
                 let probe = || self.cluster.api_on::<()>(self.host, &ApiRequest::Ready);
@@ -99,9 +101,11 @@ impl Turn<'_> {
                 _ => Ok(()),
             };
         };
+
         let (Some(url), Some(successor_id)) = (self.own_leader_url(&etcd), self.successor_id(&etcd)) else {
             return Ok(());
         };
+
         let clients: Vec<_> =
             self.cluster.control_planes.iter().filter(|host| host.name != origin.name).collect();
         let hold = |is_held| {
@@ -111,6 +115,7 @@ impl Turn<'_> {
         for failure in hold(true).into_iter().filter_map(Result::err) {
             cli::warn(format!("a write may time out while etcd's leader changes: {}", failure.message));
         }
+
         self.cluster.transport.sleep(PROPOSAL_TIME);
         let request = EtcdRequest::MoveLeader { leader_url: url.to_owned(), successor_id };
         let result = self.cluster.call(&origin.name, &Request::Etcd(request));

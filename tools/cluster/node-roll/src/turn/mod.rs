@@ -101,11 +101,13 @@ impl<'a> Turn<'a> {
             }
             return Err(failure.or_hint("run again to continue"));
         }
+
         if !self.progress().is_back {
             self.while_kept_drained(|| self.work())
                 .and_then(|()| self.put_back())
                 .map_err(|failure| self.explain(failure))?;
         }
+
         // The host stays in the journal meanwhile, so that the next run cannot take another before this holds.
         self.wait_for_workloads()?;
         self.run_site_check()?;
@@ -138,6 +140,7 @@ impl<'a> Turn<'a> {
         {
             return Ok(());
         }
+
         let reason =
             format!("the login for {} leads to the machine {hostname}, which lacks its address", self.name);
         Err(Refusal::new("other-target", reason)
@@ -158,6 +161,7 @@ impl<'a> Turn<'a> {
                 self.roll.wait_until_spared(&[self.host], Some(self.host))?;
             }
         }
+
         self.restart_api_server(view)?;
         self.move_etcd_leader()?;
         self.hand_over()
@@ -173,9 +177,11 @@ impl<'a> Turn<'a> {
                 progress.boot_id = boot_id;
             })?;
         }
+
         if self.progress().stage == Stage::Rebooting {
             self.reboot()?;
         }
+
         let result =
             self.step("ready", || self.wait_until_ready()).and_then(|()| self.wait_for_daemon_sets());
         if result.is_err() && !self.operation.step.is_empty() {
@@ -189,6 +195,7 @@ impl<'a> Turn<'a> {
         if self.operation.step.is_empty() {
             return Ok(());
         }
+
         self.record(|progress| progress.stage = Stage::Running)?;
         self.step("run", || {
             let outcome = self.roll.programs.run_step(self.name)?;
@@ -227,6 +234,7 @@ impl<'a> Turn<'a> {
             self.move_etcd_leader_if_needed(&view)?;
             self.hand_over_if_needed(&view)?;
         }
+
         self.step("reboot", || {
             if is_pending {
                 match self.cluster.call(self.name, &Request::Reboot) {
@@ -284,6 +292,7 @@ impl<'a> Turn<'a> {
             }
             self.probe_node(&boot_id, &mut first_heartbeat)
         };
+
         let result = self.cluster.wait_for(self.operation.timeouts.ready, || {
             probe()?;
             self.cluster.transport.sleep(STABILITY_INTERVAL);
@@ -306,6 +315,7 @@ impl<'a> Turn<'a> {
         if !self.operation.repeats_check {
             return Ok(());
         }
+
         let Some(line) = self.operation.check.as_ref() else {
             return Ok(());
         };

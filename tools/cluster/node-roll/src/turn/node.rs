@@ -24,6 +24,7 @@ impl Turn<'_> {
         if !node.is_ready() {
             cli::warn(format!("{name} is not Ready before its turn, so the roll will not wait for that"));
         }
+
         Ok(Some(NodeRef { name: name.to_owned(), was_ready: node.is_ready(), uid: node.metadata.uid }))
     }
 
@@ -31,10 +32,12 @@ impl Turn<'_> {
     pub(super) fn drain_node(&self, view: &View, policy: &DrainPolicy) -> Result {
         let progress = self.progress();
         let Some(node) = &progress.node else { return Ok(()) };
+
         // The step may have taken the only API server away. The node was drained before it started.
         if progress.stage == Stage::Running && view.api_servers.values().all(Result::is_err) {
             return Ok(());
         }
+
         self.step("cordon", || {
             let state = self.retry(|| self.fetch_node(&node.name))?;
             if state.is_some_and(|state| !state.node.spec.unschedulable) {
@@ -62,6 +65,7 @@ impl Turn<'_> {
         let Some(NodeState { node, lease_renewed_at }) = self.fetch_node(&expected.name)? else {
             return not_yet("is not registered");
         };
+
         let heartbeat = lease_renewed_at.unwrap_or_default();
         let has_rebooted = progress.boot_id.is_some_and(|old_boot_id| old_boot_id != boot_id);
         let has_reported = if has_rebooted {
@@ -84,6 +88,7 @@ impl Turn<'_> {
         if !progress.is_cordoned {
             return Ok(());
         }
+
         let Some(node) = progress.node else { return Ok(()) };
         self.step("uncordon", || {
             // A node that was registered again is not the one that this roll cordoned.

@@ -36,10 +36,12 @@ impl Turn<'_> {
         let now = || self.cluster.transport.now();
         let mut baselines = self.progress().workloads;
         baselines.retain(|baseline| !baseline.id.is_daemon_set());
+
         let leaving = self.retry(|| self.fetch_pods(node, &[]))?.evictable;
         let mut deadline = now() + policy.timeout;
         let mut evicted_at = now();
         let mut shown = None;
+
         loop {
             let waited = now() - evicted_at;
             baselines.retain(|baseline| !self.gives_up_on(baseline, waited));
@@ -47,6 +49,7 @@ impl Turn<'_> {
             if !round.removed.is_empty() {
                 evicted_at = now();
             }
+
             if !awaited.is_empty() && round.blocker.is_none() {
                 if round.removed.is_empty() && waited >= self.operation.timeouts.replacement {
                     return Err(stall(&awaited).within(&format!("draining {node}")));
@@ -63,6 +66,7 @@ impl Turn<'_> {
                     Failure::unavailable("timeout", message)
                 });
             }
+
             self.show_wait(round.blocker.or_else(|| awaited.into_iter().next()), &mut shown);
             self.cluster.transport.sleep(POLL_INTERVAL);
         }
@@ -91,6 +95,7 @@ impl Turn<'_> {
                 only.retain(|uid| !kept.contains(&uid));
             }
         }
+
         let request = ApiRequest::Evict {
             name: node.to_owned(),
             only: Some(only),
@@ -117,6 +122,7 @@ impl Turn<'_> {
         if baselines.is_empty() {
             return Ok(());
         }
+
         let Some(node) = progress.node else { return Ok(()) };
         let started_at = self.cluster.transport.now();
         let mut shown = None;
@@ -137,9 +143,11 @@ impl Turn<'_> {
                     list.push(workload.describe(baseline));
                 }
             }
+
             self.show_wait(awaited.first().cloned(), &mut shown);
             if awaited.is_empty() { Ok(excused) } else { Err(stall(&awaited).within(self.name)) }
         };
+
         for workload in
             self.step(step, || self.cluster.wait_for(self.operation.timeouts.replacement, &mut probe))?
         {

@@ -22,6 +22,7 @@ impl Turn<'_> {
             let mut command = Command::new("sh");
             command.args(["-c", &check.command]).env("BAREPLANE_HOST", self.name);
             command.current_dir(&self.operation.document_dir);
+
             let limit =
                 deadline.saturating_duration_since(self.cluster.transport.now()).max(MIN_ATTEMPT_TIMEOUT);
             let output =
@@ -32,6 +33,7 @@ impl Turn<'_> {
                 ProcessExit::Signal(signal) => format!("ends by signal {signal}"),
                 ProcessExit::TimedOut => "does not end".to_owned(),
             };
+
             let text = String::from_utf8_lossy(if output.stderr.is_empty() {
                 &output.stdout
             } else {

@@ -45,6 +45,7 @@ pub(super) fn ensure(step: &mut Step, secrets: &Secrets, dump: Option<&str>) -> 
             return Ok(());
         }
     }
+
     ensure_token(step, secrets)
 }
 
@@ -61,6 +62,7 @@ fn create(step: &Step, secrets: &Secrets, dump: Option<&str>) -> Result {
         Some(path) => step.read(&["pg_restore", "--no-owner", "--no-privileges", "--file=-", path])?,
         None => first_content(step, secrets)?,
     };
+
     // The tables must belong to the server's user.
     let psql = [
         "psql",
@@ -71,6 +73,7 @@ fn create(step: &Step, secrets: &Secrets, dump: Option<&str>) -> Result {
         "--file=-",
         UNFINISHED,
     ];
+
     step.feed(
         &[&["env", "--chdir=/", "runuser", "--user", "zabbix", "--"][..], &psql].concat(),
         &statements,

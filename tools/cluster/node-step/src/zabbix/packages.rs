@@ -34,6 +34,7 @@ pub(super) fn install(step: &mut Step) -> Result {
         };
         packages::install(step, &manager, &missing.iter().map(package).collect::<Vec<_>>())?;
     }
+
     for name in missing {
         step.report_change(&format!("package {name}"), Action::Create, None)?;
     }

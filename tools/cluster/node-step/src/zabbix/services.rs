@@ -64,6 +64,7 @@ pub(super) fn ensure(step: &mut Step, secrets: &Secrets, mail_ca: &str) -> Resul
     for (path, content, mode) in files {
         ensure_file(step, path, content, mode)?;
     }
+
     if is_stale {
         // The package's welcome page would be served without TLS.
         remove(step, &["/etc/nginx/sites-enabled/default"])?;
@@ -77,6 +78,7 @@ pub(super) fn ensure(step: &mut Step, secrets: &Secrets, mail_ca: &str) -> Resul
             })?;
         }
     }
+
     if is_stale && step.is_apply() {
         files::remove(RESTART_MARKER.as_ref()).context("removing")?;
     }

@@ -74,6 +74,7 @@ fn make_room(step: &mut Step) -> Result {
             Ok(query(step, NAME, &format!("TRUNCATE {}", tables.join(", "))).map(drop)?)
         })?;
     }
+
     Ok(())
 }
 
@@ -88,6 +89,7 @@ fn dump(step: &Step) -> Result {
     if !output.exit.success() {
         return Err(crate::step::failure(&["pg_dump"], &output).into());
     }
+
     files::replace(UNFINISHED_DUMP.as_ref(), &output.stdout, &files::Attributes::mode(0o640))
         .context("writing")?;
     step.call(&["chgrp", "www-data", UNFINISHED_DUMP])?;

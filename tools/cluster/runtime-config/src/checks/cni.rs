@@ -25,16 +25,19 @@ pub(super) fn check(checker: &mut Checker) {
 fn check_bin_dir(checker: &mut Checker, section: &Node) {
     const CHECK: &str = "cni-bin";
     const REASON: &str = "Calico installs its programs to /opt/cni/bin: pods stay in ContainerCreating";
+
     let has_lists = checker.release.has_cni_bin_dirs();
     let list = if has_lists { section.get(&["cni", "bin_dirs"]) } else { None };
     let single =
         section.get(&["cni", "bin_dir"]).filter(|node| !has_lists || node.nonempty_string(&[]).is_some());
+
     // `bin_dir` takes the place of a list that is empty or the default.
     if single.is_some() && list.is_some_and(|list| !matches!(list.strings()[..], [] | [BIN_DIR])) {
         let reason = "bin_dir and bin_dirs exclude each other: the CRI plugin does not load";
         checker.fail(CHECK, reason, single).fix("remove bin_dir");
         return;
     }
+
     let is_right = |directory: &str| Path::new(directory) == Path::new(BIN_DIR);
     let finding = match (single, list) {
         (Some(node), _) if !node.string(&[]).is_some_and(is_right) => {

@@ -21,6 +21,7 @@ pub(super) fn check(checker: &mut Checker) {
         let node = daemon.get(&["state"]).or(daemon.get(&["root"]));
         checker.fail("setting", "containerd does not start: root and state must differ", node);
     }
+
     if daemon
         .nonempty_string(&["debug", "level"])
         .is_some_and(|level| !LOG_LEVELS.contains(&level.to_lowercase().as_str()))
@@ -32,6 +33,7 @@ pub(super) fn check(checker: &mut Checker) {
         );
         finding.want(LOG_LEVELS.join(", "));
     }
+
     check_socket(checker);
     check_streaming(checker);
 }
@@ -45,6 +47,7 @@ fn check_socket(checker: &mut Checker) {
     let node = in_plugin.or(config.daemon.get(&["grpc", "address"]).filter(is_read));
     let Some(address) = node.and_then(|node| node.nonempty_string(&[])) else { return };
     let is_default = Path::new(address.trim_prefix("/var")) == Path::new(DEFAULT_SOCKET);
+
     let is_named = |path: &&str| {
         checker.machine.read_text(path).ok().flatten().is_some_and(|text| text.contains(address))
     };
@@ -58,6 +61,7 @@ fn check_socket(checker: &mut Checker) {
 /// Checks the certificate of the server for `kubectl exec` (`getStreamListenerMode` in containerd).
 fn check_streaming(checker: &mut Checker) {
     const PAIR: &str = "x509_key_pair_streaming";
+
     let server = checker.config.cri(GRPC_PLUGIN);
     let files: Vec<&str> = ["tls_cert_file", "tls_key_file"]
         .iter()
@@ -70,6 +74,7 @@ fn check_streaming(checker: &mut Checker) {
         _ if !files.iter().all(|file| checker.machine.exists(file)) => "one of its files is missing",
         _ => return,
     };
+
     checker.fail(
         "setting",
         &format!("the CRI plugin does not load with {PAIR}: {problem}"),

@@ -14,11 +14,13 @@ const CONFIG_PATH_KEYS: [&str; 2] = ["registry", "config_path"];
 /// Checks that the pause image is the one that kubeadm pulls.
 pub(super) fn check_sandbox_image(checker: &mut Checker) {
     const CHECK: &str = "sandbox-image";
+
     let section = checker.config.cri(IMAGES_PLUGIN);
     let desired = checker.desired;
     let node = section.get(&SANDBOX_KEYS);
     let built_in = upstream_pause_image(checker.release.pause_tag());
     let current = section.string(&SANDBOX_KEYS).unwrap_or(&built_in);
+
     match desired.pause_image(current) {
         PauseImage::Unknown => {
             let reason =
@@ -59,10 +61,12 @@ pub(super) fn check_sandbox_image(checker: &mut Checker) {
 /// in `configs` may be combined with `config_path` (`ValidateImageConfig` in containerd).
 pub(super) fn check_registry(checker: &mut Checker) {
     const CHECK: &str = "registry";
+
     let section = checker.config.cri(IMAGES_PLUGIN);
     let release = checker.release;
     let tls = tls_table(section);
     let exclusive_table = exclusive_table(section, release);
+
     // containerd/containerd#12612
     let has_default_path =
         release.is_same_minor(Release::new(2, 2)) && release.patch.is_some_and(|patch| patch < 2);
@@ -124,15 +128,19 @@ pub(super) fn registry_dir(config: &Config) -> &str {
 /// Checks that containerd reads the hosts.toml files of `cluster.registry_mirrors`.
 pub(super) fn check_mirror_path(checker: &mut Checker) {
     const CHECK: &str = "registry-mirror";
+
     if !checker.desired.has_hosts_files() {
         return;
     }
+
     let section = checker.config.cri(IMAGES_PLUGIN);
     let directory = registry_dir(checker.config);
+
     // Since 2.1, the transfer service pulls, and takes a list of directories for one name.
     let reads_list = checker.release < Release::new(2, 1) || section.is_true(&["use_local_image_pull"]);
     let is_read =
         |path: &str| path == directory || (reads_list && path.split(':').any(|item| item == directory));
+
     if let Some(table) = exclusive_table(section, checker.release) {
         checker
             .fail(CHECK, "with this table, containerd cannot read cluster.registry_mirrors", Some(table))
@@ -146,6 +154,7 @@ pub(super) fn check_mirror_path(checker: &mut Checker) {
 /// Checks that the CRI's snapshotter exists.
 pub(super) fn check_snapshotter(checker: &mut Checker) {
     const CHECK: &str = "snapshotter";
+
     let config = checker.config;
     let release = checker.release;
     let section = config.cri(IMAGES_PLUGIN);
@@ -160,6 +169,7 @@ pub(super) fn check_snapshotter(checker: &mut Checker) {
         );
         return;
     }
+
     let proxy_type = config.daemon.string(&["proxy_plugins", name, "type"]);
     let has_setting = |key| {
         [plugin.as_str(), name]
@@ -179,6 +189,7 @@ pub(super) fn check_snapshotter(checker: &mut Checker) {
             _ => false,
         }
     };
+
     if is_built_in {
         checker
             .warn(

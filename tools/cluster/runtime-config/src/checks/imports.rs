@@ -14,6 +14,7 @@ pub(super) fn check(checker: &mut Checker) {
     for index in 1..config.files.len() {
         check_file(checker, index);
     }
+
     let release = checker.release;
     let lists = config.documents.iter().filter_map(|document| document.get(&["imports"]));
     for list in lists.filter(|list| {
@@ -23,6 +24,7 @@ pub(super) fn check(checker: &mut Checker) {
             "this containerd looks for a relative pattern in its working directory, and so imports nothing";
         checker.warn(CHECK, reason, Some(list)).fix("write an absolute path");
     }
+
     for import in &config.broken_imports {
         if let Some(ParseError { line, reason }) = &import.error {
             checker
@@ -47,6 +49,7 @@ fn check_file(checker: &mut Checker, index: usize) {
     let failure = findings
         .find(|finding| finding.status == Status::Fail && finding.file.as_ref() == Some(&file.path))
         .cloned();
+
     // 2.3 takes the first version that it finds for that of config.toml.
     let root_version = config.files.iter().find_map(ConfigFile::version).unwrap_or(1);
     let version = file.version().unwrap_or(1);

@@ -49,11 +49,13 @@ pub(super) fn check(checker: &mut Checker) {
 
 fn check_cri_enabled(checker: &mut Checker) {
     const CHECK: &str = "cri-enabled";
+
     let config = checker.config;
     let release = checker.release;
     let plugins: &[&str] =
         if release.major < 2 { &[GRPC_PLUGIN] } else { &[GRPC_PLUGIN, RUNTIME_PLUGIN, IMAGES_PLUGIN] };
     let mut entries: Vec<_> = plugins.iter().filter_map(|plugin| config.disabling_entry(plugin)).collect();
+
     // With full names elsewhere, this one keeps containerd from starting.
     entries.extend(
         config
@@ -61,6 +63,7 @@ fn check_cri_enabled(checker: &mut Checker) {
             .into_iter()
             .filter(|(list, name)| *name == CRI_SHORT_NAME && !config.has_short_names(list)),
     );
+
     for (list, name) in &entries {
         let reason = "the kubelet finds no runtime: Docker's package ships it disabled";
         let finding = if list.file == 0 {
@@ -78,6 +81,7 @@ fn check_cri_enabled(checker: &mut Checker) {
         };
         finding.want(format!("without {name}"));
     }
+
     let of_release: &[&str] = if release < Release::new(1, 7) {
         &DEPENDENCIES_OF_1_6
     } else {
@@ -86,6 +90,7 @@ fn check_cri_enabled(checker: &mut Checker) {
             _ => &[],
         }
     };
+
     let dependencies = DEPENDENCIES.iter().chain(of_release);
     let dependencies: Vec<_> =
         dependencies.filter_map(|name| config.disabling_entry(&format!("{PREFIX}{name}"))).collect();
@@ -94,6 +99,7 @@ fn check_cri_enabled(checker: &mut Checker) {
             .fail(CHECK, &format!("the CRI plugin does not load without {name}"), Some(list))
             .fix("remove it from the list");
     }
+
     if entries.is_empty() && dependencies.is_empty() {
         checker.pass(CHECK, "the kubelet finds its runtime", config.documents[0].get(&["disabled_plugins"]));
     }
@@ -112,11 +118,13 @@ fn check_names(checker: &mut Checker) {
         let sections = config.documents.iter().flat_map(|document| document.children(&["plugins"]));
         names.extend(sections.map(|(name, section)| (section, name.as_str())));
     }
+
     let listed = PLUGIN_LISTS.into_iter().flat_map(|list| config.listed_plugins(list));
     // `check_cri_enabled` reports and removes a disabled `cri`.
     let is_disabled_cri =
         |list: &Node, name: &str| name == CRI_SHORT_NAME && list.path == ["disabled_plugins"];
     names.extend(listed.filter(|(list, name)| !config.has_short_names(list) && !is_disabled_cri(list, name)));
+
     for (node, name) in names {
         if if is_1 { !is_full_name(name) } else { !name.contains('.') } {
             let reason = format!("containerd does not start: {name} is not a full plugin name");
@@ -150,6 +158,7 @@ pub(super) fn check_ignored_sections(checker: &mut Checker) {
     let Some(plugins) = config.documents[0].get(&["plugins"]) else { return };
     let moved =
         ["sandbox_image", "containerd", "cni", "registry"].map(|key| plugins.get(&[GRPC_PLUGIN, key]));
+
     // Without quotes, a full name is a table named `io`.
     let whole = [RUNTIME_PLUGIN, IMAGES_PLUGIN, CRI_SHORT_NAME, "io"].map(|name| plugins.get(&[name]));
     for section in moved.into_iter().chain(whole).flatten() {

@@ -58,6 +58,7 @@ pub(super) fn check(checker: &mut Checker) {
         check_cgroup_driver(checker, runtime);
         check_settings(checker, runtime);
     }
+
     if checker.release.major < 2 {
         check_settings_of_1(checker, section, &runtimes);
     }
@@ -75,10 +76,12 @@ fn list_runtimes(section: &Node, release: Release) -> Vec<Runtime<'_>> {
     let has_deprecated_default = tables.iter().any(|(name, _)| *name == "default");
     let default_name =
         if has_deprecated_default { "default" } else { section.string(&DEFAULT_NAME).unwrap_or("runc") };
+
     let mut names: Vec<&str> = section.children(&RUNTIMES).iter().map(|(name, _)| name.as_str()).collect();
     if !names.contains(&"runc") && (!is_1 || section.get(&RUNTIMES).is_none()) {
         names.push("runc");
     }
+
     names.retain(|name| !has_deprecated_default || *name != "default");
     tables.extend(names.into_iter().map(|name| (name, vec!["containerd", "runtimes", name])));
     let runtimes = tables.into_iter().map(|(name, keys)| {
@@ -92,6 +95,7 @@ fn list_runtimes(section: &Node, release: Release) -> Vec<Runtime<'_>> {
 
 fn report_missing_default(checker: &mut Checker, section: &Node) {
     const CHECK: &str = "default-runtime";
+
     match section.string(&DEFAULT_NAME) {
         None | Some("runc") => {
             let reason =
@@ -112,6 +116,7 @@ fn report_missing_default(checker: &mut Checker, section: &Node) {
 
 fn check_type(checker: &mut Checker, runtime: &Runtime) {
     const CHECK: &str = "runtime-type";
+
     let keys = runtime.keys(&["runtime_type"]);
     let node = runtime.get(&["runtime_type"]).or(runtime.table);
     match runtime.shim {
@@ -160,16 +165,19 @@ fn find_missing_program(checker: &Checker, runtime: &Runtime) -> Option<String> 
         }
         _ => return Some(format!("its type is no name of a shim, such as {RUNC_V2}")),
     };
+
     let is_installed = |program: &str| {
         if program.starts_with('/') {
             return checker.machine.exists(program);
         }
         SEARCH_PATH.iter().any(|directory| checker.machine.exists(&format!("{directory}/{program}")))
     };
+
     // Until containerd is installed, nothing shows which programs will be.
     if !is_installed("containerd-shim-runc-v2") {
         return None;
     }
+
     let oci_runtime = if runtime_type == RUNC_V2 { runtime.string(&["options", "BinaryName"]) } else { None };
     let missing = [shim.as_str()].into_iter().chain(oci_runtime).find(|program| !is_installed(program))?;
     Some(format!("{missing} is not installed"))
@@ -177,22 +185,26 @@ fn find_missing_program(checker: &Checker, runtime: &Runtime) -> Option<String> 
 
 fn check_cgroup_driver(checker: &mut Checker, runtime: &Runtime) {
     const CHECK: &str = "systemd-cgroup";
+
     let keys = match runtime.shim {
         RUNC_V1 | RUNC_V2 => runtime.keys(&["options", systemd_option(runtime, checker.release)]),
         LINUX_V1 if runtime.is_default && checker.release.major < 2 => vec!["systemd_cgroup"],
         _ => return,
     };
+
     let section = checker.config.cri(RUNTIME_PLUGIN);
     if section.is_true(&keys) {
         checker.pass(CHECK, "containerd and the kubelet use the same cgroup driver", section.get(&keys));
         return;
     }
+
     // In 1.x the new table replaces the built-in runtime, type included.
     if runtime.table.is_none()
         && let Ok(path) = checker.place(RUNTIME_PLUGIN, &runtime.keys(&["runtime_type"]))
     {
         checker.outcome.edits.push(Edit::Set(path, quoted(RUNC_V2)));
     }
+
     let reason = "the kubelet uses the systemd cgroup driver: a mismatch kills pods under memory pressure";
     let finding = checker.require(CHECK, reason, RUNTIME_PLUGIN, &keys, "true");
     finding.reference("https://kubernetes.io/docs/setup/production-environment/container-runtimes/");
@@ -202,6 +214,7 @@ fn check_cgroup_driver(checker: &mut Checker, runtime: &Runtime) {
 /// and reads the keys in sorted order.
 fn systemd_option<'a>(runtime: &Runtime<'a>, release: Release) -> &'a str {
     const NAME: &str = "SystemdCgroup";
+
     let spelling = if release.major < 2 {
         [NAME, "systemdcgroup", "SYSTEMDCGROUP", "systemdCgroup"]
             .into_iter()
@@ -221,6 +234,7 @@ fn systemd_option<'a>(runtime: &Runtime<'a>, release: Release) -> &'a str {
 
 fn check_settings(checker: &mut Checker, runtime: &Runtime) {
     const ALL_DEVICES: &str = "privileged_without_host_devices_all_devices_allowed";
+
     let Some(table) = runtime.table else { return };
     let release = checker.release;
     let machine = checker.machine;
@@ -239,6 +253,7 @@ fn check_settings(checker: &mut Checker, runtime: &Runtime) {
             Some(Ok(_)) => {}
         }
     }
+
     if release >= Release::new(1, 7)
         && table.is_true(&[ALL_DEVICES])
         && !table.is_true(&["privileged_without_host_devices"])
@@ -250,6 +265,7 @@ fn check_settings(checker: &mut Checker, runtime: &Runtime) {
     {
         refuse("io_type", "must be fifo or streaming");
     }
+
     if release.major < 2 && runtime.shim != LINUX_V1 {
         for key in
             ["runtime_engine", "runtime_root"].into_iter().filter(|key| runtime.string(&[key]).is_some())
@@ -271,6 +287,7 @@ fn check_settings_of_1(checker: &mut Checker, section: &Node, runtimes: &[Runtim
             }
         }
     }
+
     if let Some(second) = runtimes.iter().filter(|runtime| runtime.name == "untrusted").nth(1) {
         checker.fail(
             "setting",

@@ -78,9 +78,11 @@ pub(super) fn check(checker: &mut Checker) {
     if checker.release >= Release::new(1, 7) {
         sections.extend([(runtime, RUNTIME_SINCE_1_7), (images, IMAGES_SINCE_1_7)]);
     }
+
     if checker.release.has_cni_bin_dirs() {
         sections.push((runtime, &[(Type::Strings, "cni.bin_dirs")]));
     }
+
     for (section, schema) in sections {
         for (expected, patterns) in schema {
             let nodes = patterns.split(' ').flat_map(|pattern| select(section, pattern));

@@ -17,6 +17,7 @@ pub(super) fn check(checker: &mut Checker, has_file: bool) {
     let release = checker.release;
     let newest = release.newest_config_version();
     let node = config.documents[0].get(&["version"]);
+
     match config.files[0].version() {
         _ if !has_file => {
             let reason = "without a file, containerd uses its defaults, which do not fit Kubernetes";
@@ -90,6 +91,7 @@ fn check_version_1(checker: &mut Checker, node: &Node) {
     checker.outcome.is_legacy = true;
     let release = checker.release;
     let section = checker.config.documents[0].get(&["plugins", CRI_SHORT_NAME]);
+
     if section.is_some() && release.major >= 2 && !release.migrates_each_file() {
         let reason = "version 1: containerd 2.0 to 2.2 start with it, but ignore its sections";
         checker
@@ -112,6 +114,7 @@ fn check_missing_version(checker: &mut Checker) {
         .children(&["plugins", GRPC_PLUGIN])
         .iter()
         .any(|(key, _)| !SERVER_KEYS.contains(&key.as_str()));
+
     let has_sections = !document.children(&["plugins"]).is_empty();
     // Version 4 ignores these tables, which the others have.
     let has_server_tables =
@@ -121,6 +124,7 @@ fn check_missing_version(checker: &mut Checker) {
         () if has_server_tables => newest.min(3),
         () => newest,
     };
+
     if has_ignored_cri_section(config) {
         let reason = "without it, containerd assumes version 1 and ignores sections with current names";
         set_version(checker, Status::Fail, reason, version);

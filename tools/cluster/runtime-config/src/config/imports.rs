@@ -41,8 +41,10 @@ pub(super) fn load(
                 other => broken.push(BrokenImport { path, parent, error: other.and_then(Result::err) }),
             }
         }
+
         parent += 1;
     }
+
     Ok((files, broken))
 }
 
@@ -71,6 +73,7 @@ fn expand(machine: &Machine, pattern: &str) -> Vec<String> {
     if !pattern.contains('*') {
         return vec![pattern.to_owned()];
     }
+
     pattern.split('/').skip(1).fold(vec![String::new()], |directories, part| {
         let matches = |directory: &String| -> Vec<String> {
             let names = machine.list_directory(&format!("{directory}/")).into_iter();

@@ -42,6 +42,7 @@ pub(super) fn migrate(plugins: &mut Node, release: Release) {
             images.insert(key, node);
         }
     }
+
     for key in SNAPSHOT_KEYS {
         if let Some(node) = containerd.as_mut().and_then(|table| table.remove(key)) {
             images.insert(key, node);
@@ -52,6 +53,7 @@ pub(super) fn migrate(plugins: &mut Node, release: Release) {
     if let Some(containerd) = containerd {
         runtime.table("containerd", &containerd).fill(containerd.entries);
     }
+
     if let Some(mut cni) = cni {
         let table = runtime.table("cni", &cni);
         if release.has_cni_bin_dirs()
@@ -62,6 +64,7 @@ pub(super) fn migrate(plugins: &mut Node, release: Release) {
         }
         table.fill(cni.entries);
     }
+
     let (server_entries, runtime_entries) = std::mem::take(&mut source.entries)
         .into_iter()
         .partition(|(key, _)| SERVER_KEYS.contains(&key.as_str()));

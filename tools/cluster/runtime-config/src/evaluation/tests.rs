@@ -23,6 +23,7 @@ fn evaluate_in(
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, content).unwrap();
     }
+
     let platform = platform::parse(PLATFORM).unwrap();
     let host = platform.host("w1").unwrap();
     let mut desired_config = DesiredConfig::new(&platform, host, release.parse().unwrap());
@@ -70,6 +71,7 @@ fn creates_a_file_in_the_newest_version_of_each_release() {
          [plugins.\"io.containerd.grpc.v1.cri\".containerd.runtimes.runc.options]\nSystemdCgroup = true\n\n\
          [plugins.\"io.containerd.grpc.v1.cri\"]\nsandbox_image = \"registry.k8s.io/pause:3.10.2\"\n"
     );
+
     for (release, version) in [("2.0", 3), ("2.2", 3), ("2.3", 4)] {
         assert_eq!(
             evaluate_for(release, None).config_text.as_str(),
@@ -124,6 +126,7 @@ fn reports_short_plugin_names() {
     ] {
         assert!(has_short_name(&format!("version = 2\n{text}\n")), "{text}");
     }
+
     assert!(!has_short_name(
         "version = 2\ndisabled_plugins = [\"cri\"]\n[plugins.\"io.containerd.internal.v1.opt\"]"
     ));
@@ -141,6 +144,7 @@ fn sets_systemd_cgroup_only_on_runc_type_runtimes() {
         fixed_config.contains("options = { BinaryName = \"n\", SystemdCgroup = true }"),
         "{fixed_config}"
     );
+
     assert_eq!(fixed_config.matches("SystemdCgroup").count(), 2);
     let legacy_config =
         config_text.replace("cri.v1.runtime", "grpc.v1.cri").replace("version = 3", "version = 2");
@@ -245,6 +249,7 @@ fn a_missing_shim_fails_the_default_runtime_once_containerd_is_installed() {
             format!("version = 3\n[{NEW_SECTION}.containerd]\ndefault_runtime_name = '{default}'\n{kata}");
         status_of(&evaluate_in("2.2", Some(&config_text), programs, |_| ()), "runtime-type")
     };
+
     let programs = [("usr/bin/containerd-shim-runc-v2", ""), ("usr/local/bin/containerd-shim-kata-v2", "")];
     assert_eq!(
         (status("kata", &programs[..1]), status("runc", &programs[..1])),

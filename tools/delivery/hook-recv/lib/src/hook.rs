@@ -115,6 +115,7 @@ impl Webhook {
         let to_message = |error: serde_json::Error| error.to_string();
         let event_type: EventType = serde_json::from_slice(body).map_err(to_message)?;
         let event = event_type.object_kind.or(event_type.event_name).ok_or("it has no object_kind")?;
+
         match event.as_str() {
             "push" | "tag_push" => {
                 serde_json::from_slice(body).map_err(to_message).map(|push| from_push(event, push))
@@ -151,6 +152,7 @@ fn from_push(event: String, push: PushEvent) -> Webhook {
         .map(|after| push.checkout_sha.as_deref().and_then(nonzero_sha).unwrap_or(after));
     let commits = push.commits.unwrap_or_default();
     let head_commit = commits.iter().find(|commit| commit.id == sha).or(commits.last());
+
     // Release tools put `[skip ci]` in the version bump commit but expect its tag to be built.
     let is_tag = event == "tag_push";
     let action = match &sha {
@@ -187,6 +189,7 @@ fn from_merge_request(event: String, request: MergeRequestEvent) -> Webhook {
         None | Some("open" | "reopen" | "update") => BuildAction::Build,
         Some(_) => BuildAction::Ignore("no_commit"),
     };
+
     Webhook {
         project: project_path(request.project),
         git_ref: Some(format!("refs/merge-requests/{}/head", attributes.iid)),
@@ -299,6 +302,7 @@ mod tests {
             merge_request("update", &json!({"changes": {"labels": {}}})),
             BuildAction::Ignore("no_commit")
         );
+
         assert_eq!(merge_request("update", &json!({"changes": {"target_branch": {}}})), BuildAction::Build);
         assert_eq!(merge_request("approved", &no_overrides), BuildAction::Ignore("no_commit"));
         assert_eq!(merge_request("merge", &no_overrides), BuildAction::Cancel("closed"));

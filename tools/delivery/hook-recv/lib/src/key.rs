@@ -43,6 +43,7 @@ impl WebhookKey {
         if token.is_empty() {
             return Err("the token is empty");
         }
+
         // Comparing HMAC tags takes constant time and does not reveal the length of the token.
         let hmac_key = hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes());
         let tag = hmac::sign(&hmac_key, token.as_bytes());
@@ -65,6 +66,7 @@ impl WebhookKey {
         if !signed_at.is_ok_and(|signed_at| signed_at.abs_diff(now) <= TIMESTAMP_TOLERANCE) {
             return false;
         }
+
         let signed_content = [headers.id.as_bytes(), b".", headers.timestamp.as_bytes(), b".", body].concat();
         let signatures =
             headers.signatures.split_whitespace().filter_map(|signature| signature.strip_prefix("v1,"));
@@ -104,6 +106,7 @@ mod tests {
             timestamp: "1614265330",
             signatures: "v1,AAAA v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=",
         };
+
         let body = br#"{"test": 2432232314}"#;
         let now = Duration::from_secs(1_614_265_400);
         assert!(key.verify_signature(&headers, body, now));

@@ -24,6 +24,7 @@ pub(super) fn add(mut copy: Copy, stage: &mut Stage, work_dir: &Path) -> Result<
     if !has_archive {
         return copy.apply(stage);
     }
+
     let destination = tree::join(&stage.config.settings.working_dir, copy.destination);
     for source in std::mem::take(&mut copy.sources) {
         match open(&source)? {
@@ -47,6 +48,7 @@ fn open(source: &Source) -> Result<Option<impl Read + use<>>> {
         content = Box::new(MultiGzDecoder::new(io::Cursor::new(head).chain(content)));
         head = read_head(&mut content).unwrap_or_default();
     }
+
     Ok(head
         .first_chunk()
         .is_some_and(archive::tar_header::is_intact)
@@ -79,16 +81,19 @@ fn unpack(
         if path == destination || entry_type == EntryType::XGlobalHeader {
             continue;
         }
+
         let target = entry.link_name().context(&context)?.filter(|_| entry_type == EntryType::Link);
         let mut node = match target.and_then(|target| unpacked.get(&locate(&target)).cloned()) {
             Some(linked) => linked,
             None => read_node(&mut entry, work_dir).context(&context)?,
         };
         node.owner = owner.unwrap_or(node.owner);
+
         let parent = stage.create_directory(parent, Owner::default())?;
         stage.add(&parent.join(name), node.clone())?;
         unpacked.insert(path, node);
     }
+
     Ok(())
 }
 
@@ -110,6 +115,7 @@ fn read_node(entry: &mut tar::Entry<impl Read>, work_dir: &Path) -> io::Result<N
         }
         _ => Kind::Special,
     };
+
     let header = entry.header();
     let id = |field: io::Result<u64>| field.ok().and_then(|id| id.try_into().ok()).unwrap_or_default();
     Ok(Node { kind, mode: header.mode()? & 0o7777, owner: (id(header.uid()), id(header.gid())) })

@@ -154,6 +154,7 @@ impl Config {
             }
             keyword => return Err(instruction.error(format!("{keyword} needs a builder"))),
         }
+
         Ok(())
     }
 }
@@ -178,6 +179,7 @@ fn healthcheck(instruction: &Instruction) -> Result<Map<String, Value>, app_file
         },
         _ => return Err(instruction.error("HEALTHCHECK takes NONE, or CMD and a command")),
     };
+
     let mut check = Map::from_iter([("Test".to_owned(), test)]);
     for (flag, text) in &instruction.flags {
         let text = text.trim_matches(['"', '\'']);
@@ -194,6 +196,7 @@ fn healthcheck(instruction: &Instruction) -> Result<Map<String, Value>, app_file
             check.insert(key.to_owned(), value.into());
         }
     }
+
     Ok(check)
 }
 

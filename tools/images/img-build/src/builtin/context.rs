@@ -47,10 +47,12 @@ impl Files for BuildContext {
             }
             metadata => metadata.context(&context)?,
         };
+
         if self.ignore.excludes(&path.to_string_lossy()) {
             let is_parent = metadata.is_dir() && self.has_included_content(path)?;
             return Ok(if is_parent { Some(Node::directory((0, 0))) } else { None });
         }
+
         let kind = if metadata.is_dir() {
             Kind::Directory
         } else if metadata.is_symlink() {
@@ -64,6 +66,7 @@ impl Files for BuildContext {
         } else {
             Kind::Special
         };
+
         // buildah drops setuid and setgid.
         Ok(Some(Node { kind, mode: metadata.mode() & 0o1777, owner: (0, 0) }))
     }

@@ -51,6 +51,7 @@ pub(super) fn find_sources(
             return Err(not_found(pattern));
         }
     }
+
     if sources.is_empty() { Err(not_found(&patterns.join(" "))) } else { Ok(sources) }
 }
 
@@ -76,6 +77,7 @@ fn expand_wildcards(files: &dyn Files, pattern: &Path) -> cli::Result<Vec<PathBu
             }
             continue;
         };
+
         for parent in std::mem::take(&mut paths) {
             let directory = files.resolve(&parent)?;
             if files.get(&directory)?.is_some_and(|node| node.is_directory()) {
@@ -85,6 +87,7 @@ fn expand_wildcards(files: &dyn Files, pattern: &Path) -> cli::Result<Vec<PathBu
             }
         }
     }
+
     Ok(paths)
 }
 
@@ -102,6 +105,7 @@ impl Copy<'_> {
                 _ => self.add(stage, &directory.join(&source.name), source.node.clone()),
             });
         }
+
         let (parent, name) =
             destination.parent().zip(destination.file_name()).unwrap_or((&destination, "".as_ref()));
         let directory = stage.create_directory(parent, self.owner.unwrap_or_default())?;
@@ -121,6 +125,7 @@ impl Copy<'_> {
                 self.copy_content(stage, &from, &to)?;
             }
         }
+
         Ok(())
     }
 

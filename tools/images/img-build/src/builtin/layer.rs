@@ -38,6 +38,7 @@ impl Contents {
             contents.offsets.insert((layer.diff_id.clone(), file.path.clone()), 0);
             layers.insert(&layer.diff_id, layer);
         }
+
         for layer in layers.into_values() {
             let walked = layer.walk(&Limits::default(), |entry, content| {
                 let key = (layer.diff_id.clone(), Path::new("/").join(OsStr::from_bytes(entry.path)));
@@ -49,6 +50,7 @@ impl Contents {
             });
             walked.context(context)?;
         }
+
         Ok(contents)
     }
 
@@ -79,6 +81,7 @@ pub(super) fn write(
         append(&mut archive, path, node, epoch, &contents)
             .context(format!("copying to {}", path.display()))?;
     }
+
     let uncompressed = archive.into_inner().and_then(|buffer| Ok(buffer.into_inner()?)).context(context)?;
     let compressed = uncompressed.inner.finish().context(context)?;
     let media_type = format!("{}+gzip", media_type::LAYER);
@@ -102,16 +105,19 @@ fn append(
     header.set_gid(node.owner.1.into());
     header.set_mtime(epoch);
     header.set_size(0);
+
     match &node.kind {
         Kind::File(file) => {
             if !file.capabilities.is_empty() {
                 archive
                     .append_pax_extensions([("SCHILY.xattr.security.capability", &file.capabilities[..])])?;
             }
+
             header.set_entry_type(EntryType::Regular);
             header.set_size(file.size);
             let mut content = Interruptible(contents.open(file)?);
             archive.append_data(&mut header, path, &mut content)?;
+
             if content.0.limit() == 0 {
                 Ok(())
             } else {

@@ -60,6 +60,7 @@ pub(crate) fn build(recipe: &Recipe, work_dir: &Path) -> Result<Build> {
     let file = recipe.dockerfile()?;
     let store = Store::new(work_dir, recipe.args)?;
     let plan = |reads_bases| plan(recipe, &file, &store, reads_bases);
+
     // Only a registry can take the base's layers from elsewhere.
     let stage = match plan(registry::parse_reference(&recipe.args.output).is_none()) {
         Err(Failure::NeedsBase) => plan(true),
@@ -71,6 +72,7 @@ pub(crate) fn build(recipe: &Recipe, work_dir: &Path) -> Result<Build> {
         let paths = stage.assumed_absent.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
         cli::info(format!("{} is not read: assuming that it has no {paths}", base.name));
     }
+
     write(stage, &store, recipe.epoch_or_commit_time())
 }
 
@@ -84,6 +86,7 @@ pub(crate) fn warn_of_overwrites(recipe: &Recipe) {
     let context = context::BuildContext { root, ignore };
     let build_args = recipe.build_args();
     let mut variables = file.globals.clone();
+
     for instruction in file.stages.iter().flat_map(|stage| &stage.instructions) {
         match instruction.keyword.as_str() {
             "ARG" => {
@@ -135,6 +138,7 @@ fn write(stage: Stage, store: &Store, epoch: u64) -> Result<Build> {
         config.add_history(&created, &step.instruction, written.as_ref().map(|(_, diff_id)| diff_id));
         layers.extend(written.map(|(blob, _)| blob));
     }
+
     config.created = Some(created);
     let manifest = Manifest {
         schema_version: 2,

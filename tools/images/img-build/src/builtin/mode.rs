@@ -49,6 +49,7 @@ fn parse_change(text: &str) -> Option<Change> {
         letters.chars().try_fold(0, |bits, letter| Some(bits | table.iter().find(|row| row.0 == letter)?.1))
     };
     let scope = union(users, &[('u', 0o4700), ('g', 0o2070), ('o', 0o1007), ('a', ALL_BITS)])?;
+
     Some(Change {
         operator: text[users.len()..].chars().next()?,
         scope: if users.is_empty() { ALL_BITS } else { scope },

@@ -63,9 +63,11 @@ impl<'a> Planner<'a> {
         if file.stages.len() > MAX_STAGES {
             return Err(Failure::Unsupported(format!("more than {MAX_STAGES} stages need a builder")));
         }
+
         let root = &recipe.args.context;
         let root = root.canonicalize().context(format!("reading {}", root.display()))?;
         let context = BuildContext { root, ignore: recipe.ignore()? };
+
         Ok(Self {
             file,
             store,
@@ -95,6 +97,7 @@ impl<'a> Planner<'a> {
                 }
             }
         }
+
         self.stage(index)
     }
 
@@ -102,6 +105,7 @@ impl<'a> Planner<'a> {
         if let Some(stage) = self.planned.get(&index) {
             return Ok(stage.clone());
         }
+
         let file = self.file;
         let mut has_own_cmd = false;
         let app_files::dockerfile::Stage { from, base, instructions, .. } = &file.stages[index];
@@ -110,6 +114,7 @@ impl<'a> Planner<'a> {
         if stage.config.settings.on_build.as_ref().is_some_and(|triggers| !triggers.is_empty()) {
             return Err(from.error("the ONBUILD instructions of its base need a builder").into());
         }
+
         for instruction in instructions {
             check_support(instruction)?;
             let variables = stage.variables();
@@ -120,12 +125,14 @@ impl<'a> Planner<'a> {
                 }
                 continue;
             }
+
             let text = format!("{} {}", instruction.keyword, instruction.text);
             stage.steps.push(Step { instruction: text, entries: BTreeMap::new() });
             match instruction.keyword.as_str() {
                 "COPY" | "ADD" => self.copy(&mut stage, index, instruction, &variables)?,
                 _ => stage.config.apply(instruction, &variables, has_own_cmd)?,
             }
+
             match instruction.keyword.as_str() {
                 "CMD" => has_own_cmd = true,
                 "WORKDIR" => stage.create_working_dir(self.store.work_dir)?,
@@ -137,6 +144,7 @@ impl<'a> Planner<'a> {
                 _ => {}
             }
         }
+
         self.planned.insert(index, stage.clone());
         Ok(stage)
     }
@@ -166,10 +174,12 @@ impl<'a> Planner<'a> {
         let Some((destination, patterns @ [_, ..])) = words.split_last() else {
             return Err(instruction.error("expected sources and a destination").into());
         };
+
         let is_add = instruction.keyword == "ADD";
         if is_add && patterns.iter().any(|pattern| pattern.contains("://") || pattern.starts_with("git@")) {
             return Err(instruction.error("ADD of a URL needs a builder").into());
         }
+
         let parse_mode = |text: String| {
             Mode::parse(&text).ok_or_else(|| instruction.error(format!("--chmod={text} needs a builder")))
         };
@@ -185,6 +195,7 @@ impl<'a> Planner<'a> {
             None => &self.context,
         };
         let sources = copy::find_sources(files, patterns, &context)?;
+
         let destination = if patterns.len() > 1 { &format!("{destination}/") } else { destination };
         let copy = Copy { files, sources, destination, owner, mode: mode.as_ref() };
         let apply = |stage: &mut Stage| {
@@ -193,6 +204,7 @@ impl<'a> Planner<'a> {
         if instruction.flag("link", variables)?.is_none_or(|value| value == "false") {
             return apply(stage);
         }
+
         let mut detached = stage.detached();
         apply(&mut detached)?;
         for (path, node) in detached.steps.into_iter().flat_map(|step| step.entries) {

@@ -107,9 +107,11 @@ impl Stage {
         if self.base_files != BaseFiles::Skipped {
             return self.files().map(drop);
         }
+
         let Some(base) = self.base.as_ref() else {
             return self.files().map(drop);
         };
+
         let Some(top) = path.iter().nth(1).map(|name| name.to_string_lossy()) else { return Ok(()) };
         let top_path = format!("/{top}");
         if !self.assumed_absent.contains(&top_path) {
@@ -136,6 +138,7 @@ impl Stage {
         self.prepare(path)?;
         let directory = self.tree.resolve(path)?;
         self.prepare(&directory)?;
+
         let missing = self.tree.missing_directories(&directory);
         let existing = directory.ancestors().nth(missing.len()).unwrap_or(&directory);
         if !self.tree.get(existing)?.is_some_and(|node| node.is_directory()) {
@@ -156,6 +159,7 @@ impl Stage {
         if is_whiteout || matches!(node.kind, Kind::Special) {
             return Err(Failure::Unsupported(format!("{} is a special file", path.display())));
         }
+
         if node.is_directory()
             && let Some(Node { kind: Kind::Symlink(target), .. }) = self.tree.get(path)?
         {
@@ -168,6 +172,7 @@ impl Stage {
                 "copy to the link's target instead",
             );
         }
+
         let Some(Step { entries, .. }) = self.steps.last_mut() else { return Ok(()) };
         if !node.is_directory() && entries.get(path).is_some_and(Node::is_directory) {
             entries.retain(|other, _| !other.starts_with(path));
@@ -178,6 +183,7 @@ impl Stage {
             }
             entries.extend(self.tree.get(parent)?.map(|node| (parent.to_owned(), node)));
         }
+
         entries.insert(path.to_owned(), node.clone());
         self.tree.insert(path.to_owned(), node);
         Ok(())
@@ -196,9 +202,11 @@ impl Stage {
             let account = users.iter().find(|account| account.name == user);
             account.map(|account| (account.uid, account.gid)).ok_or_else(|| unknown(user, "/etc/passwd"))?
         };
+
         if let Some(gid) = if group.is_empty() { Some(gid) } else { group.parse().ok() } {
             return Ok((uid, gid));
         }
+
         let groups = parse_group(&self.read_text("/etc/group", work_dir)?);
         let account = groups.iter().find(|account| account.name == group);
         Ok((uid, account.ok_or_else(|| unknown(group, "/etc/group"))?.gid))

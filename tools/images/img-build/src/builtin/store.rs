@@ -55,10 +55,12 @@ impl<'a> Store<'a> {
         if let Some(base) = self.bases.borrow().get(&key) {
             return Ok(Rc::clone(base));
         }
+
         let may_delegate = self.args.driver.is_none();
         if let Some(path) = may_delegate.then(buildah_pull_rules).flatten() {
             return Err(Failure::Unsupported(format!("{} has rules for pulling {name}", path.display())));
         }
+
         let reference = name
             .parse()
             .ok()
@@ -83,6 +85,7 @@ impl<'a> Store<'a> {
         if manifest.layers.iter().any(Descriptor::is_foreign) {
             return Err(Error::invalid(context, "it has non-distributable layers"));
         }
+
         let config_json =
             String::from_utf8(source.read_document(&manifest.config).context(&context)?).invalid(context)?;
         Ok(Base { name, digest: source.root.digest, image, config_json, blobs, files: OnceCell::new() })

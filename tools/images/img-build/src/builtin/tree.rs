@@ -76,6 +76,7 @@ pub(super) trait Files {
             }
             return Ok(resolved);
         }
+
         Err(Error::invalid(format!("reading {}", path.display()), "too many levels of symbolic links"))
     }
 }
@@ -152,6 +153,7 @@ impl Tree {
             entries.push((path, Node { kind, mode: entry.mode, owner: entry.owner }, hard_link));
             Ok(())
         });
+
         walked.context("reading the base image")?;
         for (path, node, hard_link) in entries {
             let Some((parent, name)) = path.parent().zip(path.file_name()) else { continue };
@@ -166,6 +168,7 @@ impl Tree {
             let linked = hard_link.and_then(|target| self.0.get(&target).cloned());
             self.insert(parent.join(name), linked.unwrap_or(node));
         }
+
         Ok(())
     }
 

@@ -18,6 +18,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
     let mut packages = Map::new();
     let mut environments = Map::new();
     let mut ids_by_purl = BTreeMap::new();
+
     for package in &scan.bom.packages {
         let package_number = *ids_by_purl.entry(package.purl.as_str()).or_insert_with(|| packages.len() + 1);
         let id = package_number.to_string();
@@ -28,6 +29,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
         packages.entry(&id).or_insert_with(|| {
             json!({"id": id, "name": package.name, "version": package.version, "kind": "binary", "source": source})
         });
+
         let environment = json!({
             "package_db": package.location,
             "introduced_in": package.layer.as_ref().map(|layer| &layer.diff_id),
@@ -39,6 +41,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
             package_environments.push(environment);
         }
     }
+
     let mut vulnerabilities = Map::new();
     let mut package_vulnerabilities = Map::new();
     let applicable_findings =
@@ -65,11 +68,13 @@ pub(super) fn report(scan: &ScanResult) -> Value {
                 "fixed_in_version": finding.want.as_deref().unwrap_or_default(),
             }),
         );
+
         if let Some(ids) = package_vulnerabilities.entry(package).or_insert_with(|| json!([])).as_array_mut()
         {
             ids.push(json!(id));
         }
     }
+
     json!({
         "manifest_hash": scan.coverage.digest,
         "packages": packages,

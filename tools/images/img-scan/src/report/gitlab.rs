@@ -14,12 +14,14 @@ pub(super) fn report(scan: &ScanResult) -> Value {
         "version": env!("CARGO_PKG_VERSION"),
         "vendor": {"name": "Bareplane"},
     });
+
     // `yyyy-mm-ddThh:mm:ss`, without a zone.
     let time: String = cli::rfc3339(scan.now).to_string().chars().take(19).collect();
     let applicable_findings = scan
         .findings
         .iter()
         .filter(|applicable_findings| applicable_findings.finding.status != Status::NotApplicable);
+
     json!({
         "version": "15.0.4",
         "scan": {
@@ -53,6 +55,7 @@ fn vulnerability(scan: &ScanResult, vuln: &Vulnerability) -> Value {
     if let Some(url) = &finding.reference {
         vulnerability["links"] = json!([{"url": url}]);
     }
+
     vulnerability
 }
 

@@ -24,6 +24,7 @@ fn suite(scan: &ScanResult, set: &CoveredSet) -> (String, Vec<TestCase>) {
             vulns_by_purl.entry(&vuln.package.purl).or_default().push(vuln);
         }
     }
+
     let suite = describe_set(set);
     // `set.packages` counts a package once per location.
     let location_count: usize = vulns_by_purl.values().map(|vulns| vulns[0].locations.len()).sum();
@@ -41,6 +42,7 @@ fn suite(scan: &ScanResult, set: &CoveredSet) -> (String, Vec<TestCase>) {
         let cause = Cause::new("vulnerability", ids.join(", "), failure_text);
         tests.push(TestCase::new(&suite, *purl, Outcome::Failed(cause)));
     }
+
     if other_count > 0 {
         let outcome = match set.data {
             DataState::Ok => Outcome::Passed(String::new()),
@@ -62,6 +64,7 @@ mod tests {
         let scan = include_str!("../../../../../tests/fixtures/examples/scan.ndjson");
         let mut vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
         vuln.locations.push("var/lib/dpkg/status.d/libssl3".to_owned());
+
         let package_set = |distro: Option<&str>, packages| CoveredSet {
             kind: PackageType::Deb,
             distro: distro.map(str::to_owned),
@@ -75,9 +78,11 @@ mod tests {
             findings: 1,
             ..Coverage::default()
         };
+
         let bom = sbom::Bom::default();
         let now = std::time::SystemTime::UNIX_EPOCH;
         let report = report(&ScanResult { bom: &bom, findings: &[vuln], coverage: &coverage, now });
+
         for suite in [
             r#"<testsuite name="deb packages" tests="1" failures="0" errors="0" skipped="0">"#,
             r#"<testsuite name="deb packages of debian-12" tests="1" failures="1" errors="0" skipped="0">"#,

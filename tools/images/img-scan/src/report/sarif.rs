@@ -21,6 +21,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
         });
         results.push(sarif_result(vuln, index, &scan.bom.list.target));
     }
+
     let without_data = scan.coverage.sets.iter().filter(|set| set.data != DataState::Ok);
     let without_data = without_data.map(|set| format!("no current data for {}", describe_set(set)));
     let unread_messages = scan.coverage.unread.iter().map(|file| format!("{}: {}", file.location, file.why));
@@ -28,6 +29,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
         .chain(unread_messages)
         .map(|text| json!({"level": "error", "message": {"text": text}}))
         .collect();
+
     json!({
         "$schema": "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json",
         "version": "2.1.0",
@@ -55,6 +57,7 @@ fn sarif_rule(vuln: &Vulnerability) -> Value {
         "defaultConfiguration": {"level": sarif_level(finding.severity)},
         "properties": {"tags": ["security", "vulnerability"], "security-severity": security_severity(finding.severity)},
     });
+
     if let Some(url) = &finding.reference {
         rule["helpUri"] = json!(url);
         rule["help"]["text"] = json!(format!("{description}\n{url}"));
@@ -76,6 +79,7 @@ fn sarif_result(vuln: &Vulnerability, rule_index: usize, target: &str) -> Value 
             json!({"physicalLocation": location, "message": {"text": file}})
         })
         .collect();
+
     let mut result_object = json!({
         "ruleId": finding.check,
         "ruleIndex": rule_index,
@@ -84,6 +88,7 @@ fn sarif_result(vuln: &Vulnerability, rule_index: usize, target: &str) -> Value 
         "locations": locations,
         "partialFingerprints": {"package/v1": format!("{} {}", finding.check, vuln.package.purl)},
     });
+
     if finding.status == Status::NotApplicable {
         let justification = vuln.waived.as_deref().unwrap_or_default();
         result_object["suppressions"] = json!([{"kind": "external", "justification": justification}]);
@@ -153,6 +158,7 @@ mod tests {
             error: Some("unreadable".to_owned()),
             ..Coverage::default()
         };
+
         let bom = sbom::Bom::default();
         let now = std::time::SystemTime::UNIX_EPOCH;
         let report = report(&ScanResult { bom: &bom, findings: &[], coverage: &coverage, now });

@@ -42,6 +42,7 @@ impl Samples {
             summary.failed += 1;
             summary.failed_on_return += u64::from(offset >= duration);
         }
+
         summary
     }
 }

@@ -74,9 +74,11 @@ impl Cluster {
             let service = slice.metadata.labels.get("kubernetes.io/service-name");
             service.is_some_and(|name| services.contains(&(&*slice.metadata.namespace, name.as_str())))
         });
+
         let endpoints = slices.iter().flat_map(|slice| &slice.endpoints);
         let uids: BTreeSet<_> =
             endpoints.filter_map(|endpoint| Some(&endpoint.target_ref.as_ref()?.uid)).collect();
+
         Ok(placement
             .pods
             .iter()
@@ -100,6 +102,7 @@ impl Cluster {
                 }
             }
         }
+
         Ok(evicted)
     }
 }
@@ -137,6 +140,7 @@ pub(super) fn check_ready(placement: &Placement) -> cli::Result<()> {
     if let Some(node) = placement.nodes.iter().find(|node| !node.is_ready()) {
         return Err(Error::unavailable(format!("node {}", node.metadata.name), "not ready"));
     }
+
     let is_settled = |pod: &Pod| {
         let is_ready = pod
             .status
@@ -146,6 +150,7 @@ pub(super) fn check_ready(placement: &Placement) -> cli::Result<()> {
         is_ready && pod.metadata.deletion_timestamp.is_none()
             || pod.metadata.controller().is_some_and(|owner| owner.kind == "Job")
     };
+
     match placement.pods.iter().find(|pod| !is_settled(pod)) {
         Some(pod) => {
             Err(Error::unavailable(format!("pod {}", pod.namespaced_name()), "not ready, or terminating"))

@@ -21,6 +21,7 @@ pub(super) fn plan_turn(drill: &Drill, host: &Host) -> cli::Result<DrillHost> {
         }
         Kind::LocalVolume | Kind::Capacity => false,
     };
+
     let mut points = [single_hosts(drill.site.platform), placement.single_points()].concat();
     points.retain(|point| point.host == host.name || Some(&point.host) == node.as_ref());
     let (fatal, tolerated): (Vec<_>, Vec<_>) = points.into_iter().partition(is_fatal);
@@ -29,6 +30,7 @@ pub(super) fn plan_turn(drill: &Drill, host: &Host) -> cli::Result<DrillHost> {
     if is_this_machine(host) {
         reasons.push(format!("ha-drill runs on {}", host.name));
     }
+
     reasons.extend(fault.check().err());
     Ok(DrillHost {
         host: host.name.clone(),

@@ -72,6 +72,7 @@ impl Site<'_> {
                 worst.unwrap_or_default(),
             ));
         }
+
         let planes: Vec<_> = self.platform.control_planes().map(|host| host.name.as_str()).collect();
         self.run_script(&planes, CHECK_LOCK, &[])
     }
@@ -90,6 +91,7 @@ fn run(name: &str, args: &[&str], input: String) -> cli::Result<String> {
         max_output_bytes: 64 << 20,
         ..RunOptions::with_timeout(TIMEOUT)
     };
+
     let context = format!("running {name}");
     let output = process::run(Command::new(sibling.unwrap_or_else(|| name.into())).args(args), &options)
         .invalid(&context)

@@ -11,6 +11,7 @@ pub(super) fn render(turns: &[DrillHost]) -> String {
     let mut header = vec!["host", "fault"];
     header.extend(clients.iter().map(|client| client.client.as_str()));
     header.extend(["out of Services", "rescheduled", "healthy", "result"]);
+
     let mut rows = vec![header.into_iter().map(str::to_owned).collect()];
     rows.extend(turns.iter().map(|turn| row(turn, clients.len())));
     let width = |column: usize| {
@@ -25,6 +26,7 @@ pub(super) fn render(turns: &[DrillHost]) -> String {
     if !clients.is_empty() {
         lines.push(LEGEND.to_owned());
     }
+
     for turn in turns {
         lines.extend(turn.why.iter().map(|why| format!("{}: {why}", turn.host)));
         lines.extend(turn.notes.iter().map(|note| format!("{}: note: {note}", turn.host)));
@@ -43,9 +45,11 @@ fn row(turn: &DrillHost, client_count: usize) -> Vec<String> {
         let during = client.failed - client.failed_on_return;
         cells.push(format!("{during} + {} of {}", client.failed_on_return, client.requests));
     }
+
     cells.resize(2 + client_count, "-".to_owned());
     let seconds = |ms: Option<f64>| ms.map_or("-".to_owned(), |ms| format!("{:.0} s", ms / 1000.0));
     cells.extend([turn.endpoints_removed_ms, turn.rescheduled_ms, turn.recovered_ms].map(seconds));
+
     let success = if turn.clients.is_empty() { "planned" } else { "ok" };
     cells.push(turn.error.as_deref().unwrap_or(success).to_owned());
     cells

@@ -63,6 +63,7 @@ impl Drill<'_> {
             }
             check()
         };
+
         let started_at = Instant::now();
         let progress = cli::Progress::default();
         while !self.stop.is_requested() {
@@ -77,6 +78,7 @@ impl Drill<'_> {
             }
             self.stop.sleep(POLL_INTERVAL * 2);
         }
+
         Err(Error::unavailable("waiting until all is healthy", self.stop.reason()))
     }
 
@@ -102,6 +104,7 @@ impl Drill<'_> {
                 && host.has_role(Role::Worker),
             started_at: Instant::now(),
         };
+
         let is_over = &AtomicBool::new(false);
         let (result, samples) = thread::scope(|scope| {
             let mut clients = Vec::new();
@@ -115,6 +118,7 @@ impl Drill<'_> {
             is_over.store(true, Ordering::SeqCst);
             (result, join_all(clients))
         });
+
         let names = self.applications.iter().map(|application| application.url.as_str()).chain(["api"]);
         turn.clients = names
             .zip(samples)
@@ -155,6 +159,7 @@ impl Turn<'_> {
         if stop.sleep(WARM_UP) {
             return Err(("interrupted", "the fault has not started".to_owned()));
         }
+
         let start = self.fault.start();
         if let Ok(started_at) = start {
             self.started_at = started_at;
@@ -162,12 +167,14 @@ impl Turn<'_> {
                 self.observe(record);
             }
         }
+
         self.fault.heal().map_err(|reason| ("not-healed", reason))?;
         start.map_err(|reason| ("not-injected", reason))?;
         let recovery = self.recover(record);
         if stop.is_requested() {
             return Err(("interrupted", "a cut ends by itself at the end of its duration".to_owned()));
         }
+
         recovery.map_err(|error| ("not-healed", error.to_string()))?;
         self.fault.clean_up().map_err(|reason| ("not-injected", reason))
     }
@@ -182,10 +189,12 @@ impl Turn<'_> {
         {
             record.endpoints_removed_ms = elapsed();
         }
+
         let Ok(now) = cluster.placement() else { return };
         if record.rescheduled_ms.is_none() && cluster::is_rescheduled(&self.before, &now, &self.node) {
             record.rescheduled_ms = elapsed();
         }
+
         let dead = now.nodes.into_iter().filter(|node| !node.is_ready()).map(|node| node.metadata.name);
         record.other_dead_nodes.extend(dead.filter(|name| *name != self.node));
     }
@@ -196,10 +205,12 @@ impl Turn<'_> {
         let recovered_at = Instant::now();
         record.recovered_ms =
             Some(duration_ms(self.started_at.elapsed().saturating_sub(self.fault.duration)));
+
         // The node's taints go a moment after it is ready.
         if !drill.stop.sleep(COOL_DOWN) {
             record.evicted = drill.cluster.spread_again(&self.before, &self.node)?;
         }
+
         // The next turn would leave all requests to an ingress controller that may not know the current pods.
         if self.returns_as_backup {
             drill.stop.sleep(BACKUP_PERIOD.saturating_sub(recovered_at.elapsed()));

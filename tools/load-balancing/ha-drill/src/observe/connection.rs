@@ -69,6 +69,7 @@ impl Connection {
         if let Some(client) = &self.kept {
             return Ok(client.clone());
         }
+
         let client = match self.reuse {
             Reuse::Never => Client::new(&self.config),
             Reuse::Always => Client::new(&self.config.with_http2()),
@@ -86,6 +87,7 @@ impl Connection {
         if text.is_empty() {
             return;
         }
+
         let Ok(config) = Config::from_source(&self.source, &self.overrides) else { return };
         let has_changed = text != self.text || config.cert_expires_at() != self.config.cert_expires_at();
         if has_changed {
@@ -96,6 +98,7 @@ impl Connection {
             cli::verbose(format!("{}: using the changed kubeconfig", self.reuse.name()));
             self.close();
         }
+
         self.config = if has_changed { config } else { config.with_login_of(&self.config) };
         self.text = text;
     }

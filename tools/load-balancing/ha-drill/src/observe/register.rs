@@ -142,6 +142,7 @@ impl Register {
             let response = retry_after.send(deadline, || client.get::<ConfigMap>(&self.path(), deadline));
             return self.finish_read(response.map(|object| object.data));
         }
+
         self.last_number += 1;
         let data = json!({self.key(): self.last_number.to_string()});
         let response = if self.is_created {
@@ -176,6 +177,7 @@ impl Register {
                 return Err(error.into());
             }
         };
+
         self.next_operation = Operation::Write;
         self.is_created = data.is_some();
         if !std::mem::take(&mut self.has_unread_write) {

@@ -75,6 +75,7 @@ impl Tally {
             self.longest_gap = gap;
             self.longest_gap_started_at = self.last_success_at;
         }
+
         let failure = match result {
             Ok(success) => {
                 self.last_success_at = finished_at;
@@ -83,6 +84,7 @@ impl Tally {
             }
             Err(failure) => failure,
         };
+
         cli::verbose(format!("{}: {failure}", self.client));
         *self.errors.entry(failure.code().to_owned()).or_default() += 1;
         if self.failures.len() < MAX_LISTED_FAILURES {

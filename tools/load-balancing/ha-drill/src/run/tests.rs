@@ -38,6 +38,7 @@ fn drill(dir: &TempDir, inject: &str, heal: &str) -> Drill {
     let addresses = r#"[{"addr_info":[{"local":"127.0.0.1"}]}]"#;
     let address_command = ["echo", addresses].map(str::to_owned).to_vec();
     let lab: Lab = serde_json::from_str(r#"{"nodes":{"lb1":["env"]}}"#).unwrap();
+
     Drill {
         scenario: "custom".into(),
         commands: Commands { prepare: None, inject: Some(shell(inject, dir)), heal: Some(shell(heal, dir)) },

@@ -90,6 +90,7 @@ impl Timing {
             why: explanation.into(),
             fate: None,
         };
+
         let keepalived_killed_outage = OutageRange { min_ms: 0.0, ..self.silent_outage() };
         let failback = if self.preempt { f64::from(self.advert_ms) } else { 0.0 };
         let failback = OutageRange {
@@ -97,6 +98,7 @@ impl Timing {
             max_ms: Some(failback),
             formula: "0 ... advert if preempting, else 0".into(),
         };
+
         let no_outage =
             |formula: &str| OutageRange { min_ms: 0.0, max_ms: Some(0.0), formula: formula.into() };
         vec![
@@ -183,6 +185,7 @@ impl Timing {
             if weighted { (self.master_down_ms(), "3 x advert + skew") } else { (self.skew_ms(), "skew") };
         let fixed_ms = f64::from(timeout_ms) + takeover_ms;
         let interval = f64::from(interval_ms);
+
         OutageRange {
             min_ms: f64::from(fall.saturating_sub(1)) * interval + fixed_ms,
             max_ms: Some(f64::from(fall) * interval + fixed_ms),

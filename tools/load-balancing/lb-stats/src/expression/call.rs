@@ -98,6 +98,7 @@ impl Call {
         let sum_field =
             |field: fn(&LbServer) -> Option<u64>| servers.iter().filter_map(|server| field(server)).sum();
         let with_role = |with_role| snapshot.workers.iter().filter(move |worker| worker.role == with_role);
+
         Ok(Value::Number(match self.function {
             Function::Up => servers.iter().filter(|server| server.status.accepts_sessions()).count() as u64,
             Function::Down => count_with_status(ServerStatus::Down),
@@ -128,6 +129,7 @@ impl Call {
             |filter: &Option<String>, actual: &str| filter.as_deref().is_none_or(|filter| filter == actual);
         let in_backend = snapshot.servers.iter().filter(|server| is_selected(&self.backend, &server.backend));
         let servers: Vec<_> = in_backend.filter(|server| is_selected(&self.server, &server.server)).collect();
+
         match (&self.backend, &self.server) {
             (Some(backend), Some(server)) if servers.is_empty() => {
                 Err(UnknownName(format!("server {backend}/{server}")))

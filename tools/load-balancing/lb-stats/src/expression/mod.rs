@@ -88,6 +88,7 @@ impl Expression {
                 call_values.push(call_value);
             }
         }
+
         Ok(Finding {
             tool: "lb-stats".into(),
             check: "assert".into(),

@@ -74,6 +74,7 @@ impl<'a> Parser<'a> {
         if self.depth > MAX_DEPTH {
             return Err(format!("nested more than {MAX_DEPTH} levels deep"));
         }
+
         let node = if self.eat("!") {
             Node::Not(Box::new(self.parse_unary()?))
         } else if self.eat("(") {
@@ -96,6 +97,7 @@ impl<'a> Parser<'a> {
         if left.is_status() != right.is_status() {
             return Err("a number is compared with a status".into());
         }
+
         if left.is_status() && !matches!(operator, Operator::Equal | Operator::NotEqual) {
             return Err(format!("statuses have no order: `{symbol}` compares numbers"));
         }
@@ -111,6 +113,7 @@ impl<'a> Parser<'a> {
         if token.starts_with(|c: char| c.is_ascii_digit()) {
             return token.parse().map(Term::Number).map_err(|_| format!("`{token}` is not a number"));
         }
+
         if !self.eat("(") {
             let is_status = STATUSES.iter().any(|status| status.as_str() == token);
             return if is_status {
@@ -119,6 +122,7 @@ impl<'a> Parser<'a> {
                 Err(unknown_identifier(token))
             };
         }
+
         let (_, function, argument) =
             *FUNCTIONS.iter().find(|entry| entry.0 == token).ok_or_else(|| unknown_identifier(token))?;
         let parse_name = |parser: &mut Self| {
@@ -127,6 +131,7 @@ impl<'a> Parser<'a> {
         };
         let backend = parse_name(self);
         let server = if self.eat("/") { parse_name(self) } else { None };
+
         self.require(")")?;
         let call_text = term_text[..term_text.len() - self.remaining_text().len()].trim_end();
         match (argument, &backend, &server) {
@@ -203,6 +208,7 @@ mod tests {
             let error = parse(text).unwrap_err();
             assert!(error.contains(expected), "{text}: {error}");
         }
+
         assert!(parse(&"(".repeat(100_000)).unwrap_err().contains("levels deep"));
     }
 

@@ -42,6 +42,7 @@ impl Bulk {
         if row.first() != Some(&b'{') || row.last() != Some(&b'}') {
             return false;
         }
+
         let row = &*move_id_first(row);
         let start = self.body.len();
         let explicit_id = row.strip_prefix(ID_PREFIX).and_then(|rest| {
@@ -50,12 +51,14 @@ impl Bulk {
             let other_fields = rest[end + 1..].trim_prefix(b",");
             Some((&rest[..end], other_fields))
         });
+
         self.body.extend_from_slice(b"{\"create\":{");
         if let Some(index) = index {
             for part in &["\"_index\":\"", index, "\","] {
                 self.body.extend_from_slice(part.as_bytes());
             }
         }
+
         let id_start = self.body.len();
         self.body.extend_from_slice(&ID_PREFIX[1..]);
         let source = if let Some((id, other_fields)) = explicit_id {
@@ -65,6 +68,7 @@ impl Bulk {
             self.body.extend_from_slice(default_id().as_bytes());
             &row[1..]
         };
+
         self.body.extend_from_slice(b"\"}}\n{");
         let source_start = self.body.len() - 1;
         self.body.extend_from_slice(source);
@@ -144,6 +148,7 @@ fn move_id_first(row: &[u8]) -> Cow<'_, [u8]> {
     if row.starts_with(ID_PREFIX) || memchr::memmem::find(row, b"\"_id\"").is_none() {
         return row.into();
     }
+
     let mut id = None;
     let mut other_fields = Vec::new();
     let parse_result = ndjson::for_each_field(row, |name, value| {
@@ -185,6 +190,7 @@ mod tests {
         let request = String::from_utf8(bulk.request_body(&body, &[0, 1, 2, 3, 4]).to_vec()).unwrap();
         assert_eq!(bulk.request_body(&body, &[1]), "{\"create\":{\"_id\":\"n1\"}}\n{\"m\":2}\n");
         bulk.restore_body(body);
+
         let lines: Vec<_> = request.lines().collect();
         assert_eq!(
             lines[..4],

@@ -121,6 +121,7 @@ impl Index {
         let path = index.map_or_default(|index| format!("/{}", percent_encode(index, "")));
         let url = format!("{server}{path}/_bulk?{FILTER_PATH}");
         let is_routed = index.is_none();
+
         Self {
             client,
             url,
@@ -168,6 +169,7 @@ impl Index {
                         backoff.retry.failures(),
                         self.is_routed,
                     )?;
+
                     if report.created + report.duplicates > accepted_before {
                         self.single_rejections.store(0, Ordering::Relaxed);
                     }
@@ -196,6 +198,7 @@ impl Index {
                         let (first_half, second_half) = indices.split_at(indices.len() / 2);
                         pending_requests.extend([second_half.to_vec(), first_half.to_vec()]);
                     }
+
                     continue;
                 }
                 // Send smaller requests to a slow server.
@@ -219,12 +222,14 @@ impl Index {
                 }
                 Err(error) => return Err(error.into()),
             };
+
             if !retry_indices.is_empty() {
                 report.retried += retry_indices.len() as u64;
                 backoff.wait(&reason, retry_after)?;
                 pending_requests.push(retry_indices);
             }
         }
+
         Ok(report)
     }
 
@@ -242,6 +247,7 @@ impl Index {
             body
         };
         *sent_bytes += body.len() as u64;
+
         let response = self.client.send(&request.body(body), Instant::now() + self.request_timeout)?;
         let response = response.error_for_status()?.bytes(MAX_RESPONSE_BYTES)?;
         parse_outcomes(&response).map_err(|error| http_client::Error::InvalidBody(error.to_string()))
@@ -263,6 +269,7 @@ fn record_outcomes(
     let blames_documents = server_works
         && tries >= MAX_SERVER_ERROR_RETRIES
         && outcomes.iter().all(|outcome| matches!(outcome, Outcome::ServerError(_)));
+
     for (index, outcome) in indices.iter().copied().zip(outcomes) {
         match outcome {
             Outcome::Created => report.created += 1,
@@ -284,6 +291,7 @@ fn record_outcomes(
             Outcome::Forbidden(reason) => return Err(Error::Forbidden(reason)),
         }
     }
+
     Ok((retry_indices, last_reason))
 }
 

@@ -124,9 +124,11 @@ fn classify(item: &ItemResult) -> Outcome {
         let is_diverted = item.failure_store.as_deref() == Some("used");
         return if is_diverted { Outcome::InFailureStore } else { Outcome::Created };
     }
+
     let reason = item.error.as_ref().map_or_else(|| format!("status {}", item.status), ErrorCause::message);
     let has_error_type =
         |kind: &str| item.error.as_ref().and_then(|error| error.kind.as_deref()) == Some(kind);
+
     match item.status {
         409 => Outcome::Duplicate,
         _ if item.error.as_ref().is_some_and(ErrorCause::is_of_cluster) => Outcome::Retryable(reason),
@@ -153,6 +155,7 @@ mod tests {
             {"index":{"status":429,"error":{"type":"es_rejected_execution_exception","reason":"full"}}},
             {"create":{"status":403,"error":{"type":"cluster_block_exception","reason":"read-only"}}},
             {"create":{"status":403,"error":{"type":"security_exception","reason":"no"}}}]}"#;
+
         let owned = |text: &str| text.to_owned();
         assert_eq!(
             parse_outcomes(body).unwrap(),
@@ -182,6 +185,7 @@ mod tests {
         ] {
             assert!(matches!(outcome(status, kind, reason), Outcome::Retryable(_)), "{kind}");
         }
+
         assert!(matches!(
             outcome(400, "document_parsing_exception", "value 'shards open'"),
             Outcome::Rejected(_)
@@ -200,6 +204,7 @@ mod tests {
             count_if_all_created(response(&[created_item, created_item, created_item]).as_bytes()),
             Some(3)
         );
+
         let throttled_item = r#"{"create":{"status":429}}"#;
         for items in [
             &[][..],
@@ -210,6 +215,7 @@ mod tests {
         ] {
             assert_eq!(count_if_all_created(response(items).as_bytes()), None, "{items:?}");
         }
+
         assert_eq!(
             parse_outcomes(response(&[created_item, created_item]).as_bytes()).unwrap(),
             [Outcome::Created, Outcome::Created]

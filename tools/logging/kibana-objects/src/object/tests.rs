@@ -28,6 +28,7 @@ fn simulate_import(object: &Value) -> Value {
         panel["embeddableConfig"] = json!({"enhancements": {}});
         panel["panelRefName"] = format!("panel_{n}").into();
     }
+
     for (n, reference) in object["references"].as_array_mut().unwrap().iter_mut().enumerate() {
         reference["name"] = format!("{n}:panel_{n}").into();
     }
@@ -82,6 +83,7 @@ fn detects_user_edits() {
         |attributes| drop(attributes["panelsJSON"].as_array_mut().unwrap().pop()),
         |attributes| attributes["panelsJSON"][0]["panelRefName"] = "panel_1".into(),
     ];
+
     for (n, change) in changes.iter().enumerate() {
         let mut live_dashboard = simulate_import(&dashboard());
         change(&mut live_dashboard["attributes"]);
@@ -99,6 +101,7 @@ fn every_key_of_an_exported_object_is_significant() {
         is_superset(&normalize(&marked_lens), &normalize(&lens))
             && Mark::from_object(&marked_lens).unwrap().matches(&marked_lens)
     );
+
     let mut marked_twice = marked_lens.clone();
     Mark::stamp_exported(&mut marked_twice);
     assert_eq!(marked_twice, marked_lens);
@@ -113,6 +116,7 @@ fn export_keeps_the_document_mark_until_the_object_is_edited() {
     assert_eq!(object, dashboard());
     object["attributes"]["title"] = "Mine".into();
     Mark::stamp_exported(&mut object);
+
     let mark = Mark::from_object(&object).unwrap();
     assert!(
         mark.token == EXPORT_TOKEN
@@ -137,6 +141,7 @@ fn every_significant_key_occurs_in_rendered_objects() {
             collect_keys(child, keys);
         }
     }
+
     let mut keys = BTreeSet::from(["tabs".to_owned()]);
     for object in &rendered_objects() {
         collect_keys(&normalize(object), &mut keys);

@@ -32,6 +32,7 @@ pub(crate) fn parse_docker(line: &str) -> Option<(Envelope<'_>, Cow<'_, str>)> {
     if !line.starts_with("{\"log\":") {
         return None;
     }
+
     let mut text = None;
     let mut stream = None;
     let mut time = None;
@@ -44,6 +45,7 @@ pub(crate) fn parse_docker(line: &str) -> Option<(Envelope<'_>, Cow<'_, str>)> {
         (Some("attrs"), Value::Object(value)) => attributes = Some(value),
         _ => is_other = true,
     });
+
     let text = text.filter(|_| result.is_ok() && !is_other)?;
     let stream = match stream? {
         "stdout" => Stream::Stdout,
@@ -62,6 +64,7 @@ pub(crate) fn parse_cri(text: &str) -> Option<(Envelope<'_>, usize)> {
     if bytes.get(10) != Some(&b'T') {
         return None;
     }
+
     let end = match bytes.get(29..31) {
         // The usual length, with nine digits in UTC.
         Some(b"Z ") if bytes[19] == b'.' && !bytes[20..29].contains(&b' ') => 30,
@@ -73,12 +76,14 @@ pub(crate) fn parse_cri(text: &str) -> Option<(Envelope<'_>, usize)> {
         b" stderr " => Stream::Stderr,
         _ => return None,
     };
+
     // More tags may follow after a colon.
     let is_partial = match after_timestamp.get(8)? {
         b'F' => false,
         b'P' => true,
         _ => return None,
     };
+
     let message_start = match after_timestamp.get(9) {
         Some(b' ') => end + 10,
         None => end + 9,
@@ -97,6 +102,7 @@ mod tests {
         let parse_fields = |text: &'static str| {
             parse_cri(text).map(|(envelope, start)| (envelope.stream, envelope.is_partial, &text[start..]))
         };
+
         for (text, expected) in [
             ("2026-01-31T12:00:00.123456789Z stdout F hi there", Some((Stream::Stdout, false, "hi there"))),
             ("2026-01-31T12:00:00.123456789+01:00 stderr P part ", Some((Stream::Stderr, true, "part "))),

@@ -120,6 +120,7 @@ impl Patterns {
                 text = rest;
             }
         }
+
         expansion.expression.push_str(text);
         Ok(())
     }

@@ -119,6 +119,7 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
     let mut depth = 0_u32;
     let mut numbers = 0;
     let mut is_header = has_time;
+
     for _ in 0..MAX_HEADER_WORDS {
         let start = end + bytes[end..].iter().position(|byte| !is_delimiter(byte))?;
         let before = &bytes[end..start];
@@ -128,6 +129,7 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
             _ => depth,
         });
         end = bytes[start..].iter().position(is_delimiter).map_or(bytes.len(), |length| start + length);
+
         let word = header.get(start..end)?;
         let after = &header.as_bytes()[end..];
         let first = bytes[start];
@@ -137,9 +139,11 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
             is_header |= word.contains(':');
             continue;
         }
+
         if let Some(value) = word.strip_prefix("level=").or_else(|| word.strip_prefix("lvl=")) {
             return Level::from_word(value.trim_matches('"'));
         }
+
         // `I NETWORK [thread]`, as `MongoDB` wrote until 4.2.
         let is_before_name = || {
             let mut words = header[end..].split_whitespace();
@@ -153,14 +157,17 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
         {
             return Level::from_letter(first);
         }
+
         if word == "PHP" {
             return php_level(header[end..].trim_start());
         }
+
         let is_set_off = before.last() == Some(&b'[') && after.trim_ascii_start().starts_with(b"]")
             || has_time && before.last() == Some(&b'<') && after.starts_with(b">")
             || is_header && [&b"\t"[..], b"  ", b"|", b" |", b" - "].iter().any(|gap| after.starts_with(gap));
         let name = word.split([':', '/', ',']).next().unwrap_or_default();
         let is_label = word.len() == name.len() + 1 && word.ends_with(':') && (has_time || start == 0);
+
         // A Go panic gets its level as a stack trace.
         if let Some(level) = Level::from_word(name)
             && word != "panic:"
@@ -171,11 +178,13 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
         } else if word == "fail:" && is_label || word == "Note" && is_set_off || word == "LOG" && has_time {
             return Level::from_field(name);
         }
+
         // `production.ERROR:`, `root:ERROR:text`
         let inner = || word.split(['.', ':']).nth(1).filter(|part| is_capitals(part) && word.contains(':'));
         if has_time && let Some(level) = inner().and_then(Level::from_word) {
             return Some(level);
         }
+
         let is_name = is_header && (is_set_off || word.trim_end_matches('.').contains(['.', '_', '/', '(']));
         // Python's root logger, and any name before `ERROR:`.
         let is_logger = || {
@@ -186,6 +195,7 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
             break;
         }
     }
+
     None
 }
 

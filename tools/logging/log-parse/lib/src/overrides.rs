@@ -78,6 +78,7 @@ fn compile(parser: Option<&str>, multiline_start: Option<&str>, options: &Option
             Err(error) => format.error = Some(format!("the pod's parser is not used: {error}")),
         }
     }
+
     match multiline_start.map(|pattern| RegexBuilder::new(pattern.trim_end_matches('\n')).build()) {
         Some(Ok(pattern)) => format.multiline_start = Some(pattern),
         Some(Err(error)) => {

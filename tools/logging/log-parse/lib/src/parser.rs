@@ -138,11 +138,13 @@ impl LogParser {
                 self.open_log(PendingEvents { header, ..PendingEvents::default() })
             }
         };
+
         log.pending.header.id.clone_from(&header.id);
         if !header.time.is_empty() {
             self.default_time.clone_from(&header.time);
             self.clock.set_now(&header.time);
         }
+
         // Most batches are valid UTF-8, and validating a batch at once is faster than line by line.
         let batch_text = simdutf8::basic::from_utf8(lines).ok();
         let mut start = 0;
@@ -158,6 +160,7 @@ impl LogParser {
             }
             start = end + 1;
         }
+
         if header.quiet {
             self.flush_log(&mut log, rows);
         } else {
@@ -209,6 +212,7 @@ impl LogParser {
         } else {
             return self.parse_message(log, Stream::Unspecified, event_start(None), text, rows);
         };
+
         let event_start = EventStart::Line { offset, line: text.as_bytes(), envelope: Some(&envelope) };
         let pending = &mut log.pending.streams[envelope.stream as usize];
         if !pending.partial_row_prefix.is_empty() {
@@ -220,6 +224,7 @@ impl LogParser {
         } else {
             return self.parse_message(log, envelope.stream, event_start, message, rows);
         }
+
         pending.push_piece(piece);
         if !envelope.is_partial || pending.partial_line.len() >= MAX_EVENT_BYTES {
             let (line, prefix) = pending.take_line(!envelope.is_partial);
@@ -242,6 +247,7 @@ impl LogParser {
         let has_rule = |line| RuleMatch::find(&log.format.rules, line).is_some();
         let needs_colours = matches!(plain_line, Cow::Owned(_)) && has_rule(line) && !has_rule(&plain_line);
         let line = if needs_colours { line } else { &plain_line };
+
         self.parse_masked(
             log,
             stream,
@@ -278,6 +284,7 @@ impl LogParser {
                 }
                 return;
             }
+
             // The released lines may end in an event that this line continues.
             if !self.finish_event(log, stream, rows) {
                 return self.start_event(log, stream, event_start, line, rows);
@@ -314,6 +321,7 @@ impl LogParser {
         let id = &log.pending.header.id;
         let shape_cache = &mut log.shape_cache;
         rows.push(b'{');
+
         let entry = if let EventStart::Line { envelope: None, .. } = event_start {
             // The timestamp comes first in the row but from the message, so buffer the fields.
             let mut fields = std::mem::take(&mut self.field_buffer);
@@ -329,12 +337,14 @@ impl LogParser {
             self.write_row_prefix(id, event_start, LineTime::Absent, rows);
             self.write_fields(&log.format.rules, shape_cache, line, false, rows)
         };
+
         let standing = self.count_event(&entry, line);
         match entry.message {
             Some(message) => {
                 if let EventLevel::Known(level) = entry.level {
                     row::write_level(level, rows);
                 }
+
                 // Hold the event back, because later lines may continue it.
                 pending.row.extend_from_slice(&rows[start..]);
                 pending.row.extend_from_slice(b"\"message\":\"");
@@ -343,6 +353,7 @@ impl LogParser {
                     if entry.format == Format::Text { Trace::at_start(line) } else { Trace::None };
                 pending.standing = standing;
                 rows.truncate(start);
+
                 let is_single_line =
                     matches!(entry.format, Format::Access | Format::Haproxy | Format::Syslog);
                 if is_single_line && log.format.multiline_start.is_none() {
@@ -373,6 +384,7 @@ impl LogParser {
         if is_continuation {
             pending.trace = trace;
         }
+
         is_continuation
     }
 
@@ -412,6 +424,7 @@ impl LogParser {
                 EventLevel::Absent => Standing::Unrated,
             }
         };
+
         if standing == Standing::Dropped {
             self.counts.dropped_events += 1;
         } else {
@@ -442,6 +455,7 @@ impl LogParser {
             event_id::write(id, offset, line, row);
             row.extend_from_slice(b"\",");
         }
+
         row.extend_from_slice(b"\"@timestamp\":\"");
         let has_time = match (envelope, time) {
             (Some(envelope), _) => self.clock.write_runtime_time(envelope.time, row),
@@ -451,6 +465,7 @@ impl LogParser {
         if !has_time {
             row.extend_from_slice(self.default_time.as_bytes());
         }
+
         row.extend_from_slice(b"\",");
         if let Some(attributes) = envelope.and_then(|envelope| envelope.attributes) {
             row::write_raw("container.labels", attributes, row);

@@ -81,6 +81,7 @@ impl Rule {
                 fields.extend(value.map(|value| (name.as_str(), value)));
             }
         };
+
         match &self.expression {
             Expression::Linear(regex) => {
                 let groups = regex.captures(line)?;
@@ -91,6 +92,7 @@ impl Rule {
                 collect(&|number| Some(groups.get(number)?.as_str()));
             }
         }
+
         Some(fields)
     }
 }
@@ -140,6 +142,7 @@ impl<'r, 'a> RuleMatch<'r, 'a> {
         let app_fields = self.fields.iter().filter(|(name, _)| !is_own(name));
         let app_fields: Vec<_> = app_fields.map(|(name, value)| (path_of(name), *value)).collect();
         row::write_object("app", out, |out| write_nested(&app_fields.iter().collect::<Vec<_>>(), 0, out));
+
         // Without a `message` group, keep the entire line so that nothing is lost.
         Entry::new(Format::Rule(self.index), time, level, self.get(&["message"]).unwrap_or(line))
     }
@@ -160,6 +163,7 @@ fn write_nested(fields: &[&(Vec<&str>, &str)], depth: usize, out: &mut Vec<u8>) 
         if written.contains(&name) {
             continue;
         }
+
         let members: Vec<_> = fields.iter().copied().filter(|other| name_of(other) == name).collect();
         if members.iter().any(|(path, _)| path.len() > depth + 1) {
             row::write_object(&name, out, |out| write_nested(&members, depth + 1, out));
@@ -197,6 +201,7 @@ mod tests {
                 json!({"@timestamp": "2026-01-31T12:00:00Z", "log.level": "warning", "message": "slow: 17", "app": {"part": "pay"}})
             );
         }
+
         assert_eq!(apply("(?<n>[0-9]+)$", "slow: 17")["message"], "slow: 17");
     }
 
@@ -223,6 +228,7 @@ mod tests {
         );
         assert_eq!(event["@timestamp"], "2026-01-31T11:00:00Z");
         assert_eq!((&event["app"]["auth"], &event["app"]["response"]), (&json!("ada"), &json!("200")));
+
         let event = apply(
             "^%{HAPROXYHTTP}$",
             r#"Jan 31 12:00:01 lb1 haproxy[7]: 2001:db8::7:512 [31/Jan/2026:12:00:00.250] web shop/w1 0/0/1/2/3 503 217 - - SC-- 1/1/0/0/0 0/0 {a.lan} "GET /a?b HTTP/1.1""#,

@@ -17,6 +17,7 @@ pub(crate) fn row_suffix(header: &LogLines, stream: Stream, error: Option<&str>)
     if !header.host.is_empty() {
         row::write_string("host.name", &header.host, &mut suffix);
     }
+
     match parse_pod_path(&header.path).or_else(|| parse_link_path(&header.path)) {
         Some([namespace, pod, uid, container]) => {
             row::write_string("kubernetes.namespace", namespace, &mut suffix);
@@ -27,6 +28,7 @@ pub(crate) fn row_suffix(header: &LogLines, stream: Stream, error: Option<&str>)
         None if !header.path.is_empty() => row::write_string("log.file.path", &header.path, &mut suffix),
         None => {}
     }
+
     suffix.pop();
     suffix.extend_from_slice(b"}\n");
     suffix

@@ -102,8 +102,10 @@ impl Trace {
         if first_word.len() == line.len() && is_script_location(line) {
             return Self::Source;
         }
+
         let name = first_word.trim_end_matches(':');
         let after = &line[first_word.len()..];
+
         // Node and .NET put a code after the name, and Rails the message, in brackets.
         let is_header =
             name.len() < first_word.len() || after.is_empty() || starts_with_any(after, &[" [", " ("]);

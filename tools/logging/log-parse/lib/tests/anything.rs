@@ -31,6 +31,7 @@ fn arbitrary_line() -> impl Strategy<Value = Vec<u8>> {
         Just(String::new()),
         "\\PC{0,20}",
     ];
+
     let cri_prefix = prop_oneof![Just(""), Just(" stdout F "), Just(" stdout P "), Just(" stderr F ")];
     let formatted_line = (time, cri_prefix, message).prop_map(|(time, cri_prefix, message)| {
         if cri_prefix.is_empty() {

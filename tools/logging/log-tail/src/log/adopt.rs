@@ -44,21 +44,25 @@ impl<'a> FileScan<'a> {
             self.push(Segment::new(self.options.host, file, inode, name), inode.bytes).position = position;
             return Ok(());
         }
+
         if id_seed.is_none() && self.unlinked.iter().all(|index| self.log.segments[*index].is_gone) {
             return Ok(());
         }
+
         let file = decompress(file, self.options.temp_dir)?;
         let bytes = file.metadata()?.len();
         if bytes == 0 && !is_current {
             self.settle_empty_segment();
             return Ok(());
         }
+
         // The file may continue a segment that was renamed, copied or compressed since the last scan.
         let segments = &mut self.log.segments;
         let candidates = self.unlinked.iter().copied().filter(|index| {
             segments[*index].name.is_none()
                 && segments[*index].can_resume_in(&file, &inode, bytes, is_current)
         });
+
         // The less of a segment was read, the more files it matches.
         let rank = |segment: &Segment| (segment.is_same_file(&inode), segment.position.offset);
         if let Some(index) = candidates.rev().max_by_key(|index| rank(&segments[*index])) {
@@ -67,6 +71,7 @@ impl<'a> FileScan<'a> {
             self.current = if is_current { Some(index) } else { self.current };
             return Ok(());
         }
+
         // Skip the copy of a `copytruncate` rotation for the moment. The next read detects the truncation.
         let is_copy = |segment: &Segment| {
             let is_copy_of =
@@ -77,6 +82,7 @@ impl<'a> FileScan<'a> {
         if is_skipped {
             return Ok(());
         }
+
         let Some(id_seed) = id_seed else { return Ok(()) };
         if !is_current {
             self.settle_empty_segment();
@@ -84,6 +90,7 @@ impl<'a> FileScan<'a> {
         if name.is_none() {
             self.unlinked.push(self.log.segments.len());
         }
+
         self.push(Segment::new(id_seed, file, inode, name), bytes);
         Ok(())
     }

@@ -35,12 +35,14 @@ impl Log {
             if is_listed {
                 continue;
             }
+
             segment.was_searched = true;
             let listed_paths: HashSet<_> = files.iter().map(|file| &file.path).collect();
             let candidates = directories.candidates(&self.path, segment.inode.identity());
             let scheme = candidates.iter().filter(|path| !listed_paths.contains(path)).find_map(|path| {
                 Some(Scheme::new(&self.path, path, inode_if_continued(segment, path, temp_dir)?.modified_ns))
             });
+
             // A file with a rotated name is the continuation. Any other with the same content is then a mere copy.
             let is_rotated = |file: &ListedFile| {
                 file.age != Age::Current && inode_if_continued(segment, &file.path, temp_dir).is_some()
@@ -49,6 +51,7 @@ impl Log {
             has_learned |= scheme.is_some();
             self.schemes.extend(scheme);
         }
+
         self.schemes.drain(..self.schemes.len().saturating_sub(MAX_SCHEMES));
         has_learned
     }
@@ -78,14 +81,17 @@ fn inode_if_continued(segment: &Segment, path: &Path, temp_dir: &Path) -> Option
     let inode = Inode::from_metadata(&path.metadata().ok().filter(std::fs::Metadata::is_file)?);
     let is_same_file = segment.is_same_file(&inode);
     let is_compressed = names::uncompressed(names::file_name(path)) != names::file_name(path);
+
     // Decompress only what is new enough. Some file systems keep whole seconds.
     let is_too_old =
         is_compressed && inode.modified_ns < segment.inode.modified_ns.saturating_sub(2_000_000_000);
+
     // A rotation numbers or compresses its copies; a program that collects the lines does neither.
     let is_rotated_name = is_compressed || names::file_name(path).contains(|c: char| c.is_ascii_digit());
     if !is_same_file && (is_too_old || !is_rotated_name || segment.position.offset < MIN_PROOF_BYTES) {
         return None;
     }
+
     let file = decompress(File::open(path).ok()?, temp_dir).ok()?;
     if segment.position.matches(&file) { Some(inode) } else { None }
 }

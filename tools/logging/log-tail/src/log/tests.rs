@@ -162,10 +162,12 @@ fn a_log_deleted_between_runs_is_a_loss_unless_its_container_had_ended() {
         let mut log = Log::new(dir.path().join(name));
         fs::create_dir_all(log.path.parent().unwrap()).unwrap();
         fs::write(&log.path, "one\n").unwrap();
+
         let open = |log: &Log| File::options().append(true).open(&log.path).unwrap();
         let _writer = if is_closed { None } else { Some(open(&log)) };
         scan(&mut log);
         assert_eq!(read_all_lines(&mut log), "one\n");
+
         let _next_writer = if is_reopened { Some(open(&log)) } else { None };
         let mut log = reload(&restart(&log));
         fs::remove_file(&log.path).unwrap();
@@ -238,6 +240,7 @@ fn assert_exactly_once(steps: &[Step]) {
             Step::Restart => log = restart(&log),
         }
     }
+
     let mut delivered_lines: Vec<_> = delivered_lines.lines().collect();
     delivered_lines.sort_unstable();
     assert_eq!(delivered_lines, writer.lines, "{steps:?}");

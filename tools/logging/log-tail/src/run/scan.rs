@@ -28,6 +28,7 @@ impl Tailer<'_> {
             }
             warn_once(logged_warnings, path, error);
         };
+
         let mut matched_paths = BTreeSet::new();
         // Take the opened files first, so that each is either listed below or deleted.
         let mut opened_files = self.scanner.take();
@@ -39,26 +40,31 @@ impl Tailer<'_> {
             }
             matched_paths.extend(log_paths);
         }
+
         // A log that no pattern finds is dropped, unless it was just rotated or moved, or has lines to deliver.
         self.state
             .logs
             .retain(|log| matched_paths.contains(&log.path) || !log.path.exists() || !log.is_settled());
+
         // A log may have come and gone since the last scan.
         let identities: HashSet<_> = self.state.logs.iter().flat_map(Log::identities).collect();
         let is_new = |file: &OpenedFile| !identities.contains(&file.identity) && is_deleted(&file.file);
         matched_paths.extend(
             opened_files.iter().filter(|(_, files)| files.iter().any(is_new)).map(|(log, _)| log.clone()),
         );
+
         let temp_dir = self
             .args
             .state
             .as_deref()
             .and_then(Path::parent)
             .filter(|directory| !directory.as_os_str().is_empty());
+
         let host = &*self.host;
         let max_deleted_bytes = self.args.max_deleted_bytes.bytes;
         let from_end = self.from_end;
         self.closes_quiet_files = !fits_open_file_limit(matched_paths.len());
+
         let options = ScanOptions {
             host,
             temp_dir: temp_dir.unwrap_or(Path::new(".")),
@@ -67,6 +73,7 @@ impl Tailer<'_> {
             is_last,
             closes_quiet_files: self.closes_quiet_files,
         };
+
         let mut directories = Directories::default();
         let files = discovery::list_files(
             &mut self.state.logs,
@@ -75,9 +82,11 @@ impl Tailer<'_> {
             &mut directories,
             options.temp_dir,
         );
+
         for (path, error) in &directories.errors {
             warn_once(path, error);
         }
+
         let mut all_losses = Vec::new();
         for (index, (log, files)) in self.state.logs.iter_mut().zip(files).enumerate() {
             let Some(files) = files else {
@@ -93,10 +102,12 @@ impl Tailer<'_> {
                 warn_once(&log.path, &io::Error::new(ErrorKind::NotFound, NO_MATCH_MESSAGE));
             }
         }
+
         let dropped_files = fairness::limit_deleted_files(&mut self.state.logs, max_deleted_bytes);
         all_losses.extend(
             dropped_files.into_iter().map(|(index, bytes)| (index, Losses { bytes, ..Losses::default() })),
         );
+
         for (index, losses) in all_losses {
             // Save the state, so that later runs do not report the same loss again.
             if losses != Losses::default() {
@@ -110,6 +121,7 @@ impl Tailer<'_> {
             self.losses.vanished_files += losses.vanished_files;
             report_losses(&self.state.logs[index].path, losses);
         }
+
         self.unreadable_count = unreadable_paths.len();
         self.state.logs.retain(|log| !log.is_finished() || matched_paths.contains(&log.path));
         self.has_only_containers = self.state.logs.iter().all(|log| container::is_container_log(&log.path));
@@ -160,6 +172,7 @@ fn report_losses(log: &Path, losses: Losses) {
     if losses.bytes > 0 {
         cli::warn(format!("{log}: {} bytes were deleted before they were read", losses.bytes));
     }
+
     if losses.truncations > 0 {
         cli::warn_with_hint(
             format!(
@@ -168,6 +181,7 @@ fn report_losses(log: &Path, losses: Losses) {
             "in logrotate, use `create` instead of `copytruncate`",
         );
     }
+
     if losses.vanished_files > 0 {
         cli::warn_with_hint(
             format!("{log}: the file of the last run is gone: lines written to it since then may be lost"),

@@ -44,6 +44,7 @@ fn has_recipient(server: &Server, group_id: &Value, ignored: &str) -> Result<boo
             return Ok(true);
         }
     }
+
     Ok(false)
 }
 
@@ -66,6 +67,7 @@ fn reaches_user(server: &Server, operation: &Value) -> Result<bool> {
         server.query_list("mediatype.get", &json!({"output": ["mediatypeid"], "filter": {"status": 0}}))?;
     let only_type = &operation["opmessage"]["mediatypeid"];
     types.retain(|kind| only_type == "0" || *only_type == kind["mediatypeid"]);
+
     let is_usable = |medium: &Value| {
         medium["active"] == "0" && types.iter().any(|kind| kind["mediatypeid"] == medium["mediatypeid"])
     };
@@ -79,5 +81,6 @@ fn reaches_user(server: &Server, operation: &Value) -> Result<bool> {
             return Ok(true);
         }
     }
+
     Ok(false)
 }

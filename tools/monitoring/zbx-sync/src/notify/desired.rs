@@ -82,11 +82,13 @@ pub(super) fn mail_type(mail: &Mail, login: Option<&Login>, api: &Api) -> Result
     fields["smtp_server"] = server.host.into();
     fields["smtp_port"] = server.port.to_string().into();
     fields["smtp_helo"] = mail.from.rsplit('@').next().into();
+
     fields["smtp_email"] = mail.from.as_str().into();
     fields["smtp_security"] = security.to_string().into();
     fields["smtp_verify_peer"] = flag(security > 0);
     fields["smtp_verify_host"] = flag(security > 0);
     fields["smtp_authentication"] = flag(credentials.is_some());
+
     // Plain text, since a pod's message is no HTML.
     fields[if api.version() < (7, 0) { "content_type" } else { "message_format" }] = "0".into();
     if let Some((user, password)) = credentials {
@@ -125,6 +127,7 @@ pub(super) fn webhook_type(source: &str, route: &Route, cluster: &str) -> Result
         ("severity", if format.is_some() { "{EVENT.NSEVERITY}" } else { "{EVENT.SEVERITY}" }),
         ("host", "{HOST.NAME}"),
     ];
+
     parameters.extend(routing_key.as_ref().map(|key| ("routing_key", key.trim())));
     if format == Some(WebhookFormat::Alertmanager) {
         parameters.extend([("age", "{EVENT.AGE}"), ("tags", "{EVENT.TAGSJSON}"), ("cluster", cluster)]);

@@ -145,6 +145,7 @@ impl Filter {
             tags.iter().map(|tag| tag_condition(operator, &tag.name, &tag.value)).collect();
         conditions.push(condition(HOST_GROUP, EQUALS, host_group_id.clone()));
         conditions.extend(self.level.conditions(evaluation));
+
         // The Linux template's problems have none of a route's tags.
         if evaluation == AND {
             conditions.extend(IGNORED_PROBLEMS.map(|name| condition(EVENT_NAME, LACKS, name)));

@@ -199,6 +199,7 @@ fn add_recipients(objects: &mut Objects, platform: &Platform, actions: &Actions)
         let fields = desired::mail_type(mail, platform.logins.get("mail"), api)?;
         mail_type_id = Some(objects.ensure(&MEDIA_TYPE, &format!("{name} mail"), fields)?);
     }
+
     let user_group_id =
         objects.ensure(&USER_GROUP, &name, desired::user_group(actions.host_group_id, false, api))?;
     let shared = Shared { cluster: &platform.cluster.name, actions, mail_type_id, user_group_id };
@@ -212,6 +213,7 @@ fn add_recipients(objects: &mut Objects, platform: &Platform, actions: &Actions)
     };
     let mut recipients =
         vec![add_recipient(objects, &shared, &name, &own, Filter::for_recipient(notify, None))?];
+
     for route in &notify.routes {
         let name = format!("{name} route {}", route.name);
         recipients.push(add_recipient(
@@ -222,6 +224,7 @@ fn add_recipients(objects: &mut Objects, platform: &Platform, actions: &Actions)
             Filter::for_recipient(notify, Some(route)),
         )?);
     }
+
     Ok(recipients)
 }
 
@@ -280,6 +283,7 @@ fn add_recipient(
             )?;
         }
     }
+
     Ok(Recipient { user_id, channels, filters, action_ids })
 }
 

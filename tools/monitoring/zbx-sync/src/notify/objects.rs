@@ -73,6 +73,7 @@ impl<'a> Objects<'a> {
         for (_, selector) in SELECTORS.iter().filter(|(field, _)| desired.get(field).is_some()) {
             query[selector] = "extend".into();
         }
+
         let Some(mut live) = self.server.query_list::<Value>(&format!("{}.get", kind.api), &query)?.pop()
         else {
             desired[kind.name] = name.into();
@@ -85,10 +86,12 @@ impl<'a> Objects<'a> {
                 self.change(kind, name, Action::Create, &desired, None)?[format!("{}s", kind.id)][0].clone()
             );
         };
+
         // 7.0 returns this field only under its former name.
         if let Some(format) = live.get("content_type").cloned() {
             live["message_format"] = format;
         }
+
         // A password that Zabbix does not return cannot be compared.
         let is_hidden = |field: &str| field == "passwd" && live.get(field).is_none();
         let fields = desired.as_object().into_iter().flatten();
@@ -102,6 +105,7 @@ impl<'a> Objects<'a> {
             desired[kind.id] = live[kind.id].clone();
             self.change(kind, name, Action::Update, &desired, Some(differing.join(", ")))?;
         }
+
         Ok(live[kind.id].clone())
     }
 
@@ -127,6 +131,7 @@ impl<'a> Objects<'a> {
                 self.change(kind, name, Action::Delete, &json!([live[kind.id]]), None)?;
             }
         }
+
         Ok(())
     }
 
@@ -145,6 +150,7 @@ impl<'a> Objects<'a> {
             .then(|| self.server.api.mutate(&method, parameters))
             .transpose()
             .context(format!("changing {target}"))?;
+
         self.changes.push(Change {
             target,
             path: None,

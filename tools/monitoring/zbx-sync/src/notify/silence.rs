@@ -79,6 +79,7 @@ pub(super) fn active(server: &Server, platform: &Platform) -> Result<Vec<Finding
         );
         Finding { why, ..RULE.finding(period.object(), Status::Warn) }
     };
+
     let mut findings: Vec<_> = periods(server, platform)?
         .into_iter()
         .filter(|period| period.end() > SystemTime::now())
@@ -101,6 +102,7 @@ pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
                 .bytes()
                 .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte))
     };
+
     if !(is_host || is_url || [1, 3].contains(&object.split('/').count()) && object.split('/').all(is_name)) {
         return Err(invalid(&format!("`{object}` is no host, namespace, workload or URL of the document"))
             .hint("a workload is named as in shop/deployment/api"));
@@ -108,6 +110,7 @@ pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
     if args.duration.is_some_and(|duration| !(Duration::from_mins(1)..=MAX_DURATION).contains(&*duration)) {
         return Err(invalid("--for takes 1m to 90d"));
     }
+
     let context = RunContext::with_timeout(*args.timeout)?;
     let server = Server::open(&args.url, &args.access, &context)?;
     let earlier = periods(&server, &platform)?;
@@ -117,6 +120,7 @@ pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
     if let Some((duration, reason)) = args.duration.zip(args.reason.as_ref()) {
         create(&server, &platform, object, *duration, reason)?;
     }
+
     let outdated =
         earlier.iter().filter(|period| period.object() == object || period.end() < SystemTime::now());
     let ids: Vec<_> = outdated.map(|period| &period.maintenanceid).collect();
@@ -143,10 +147,12 @@ fn create(
     let tags: Vec<_> =
         ["object", "namespace"].map(|tag| json!({"tag": tag, "operator": equals, "value": object})).into();
     let mut scopes = vec![json!({"groups": [{"groupid": group_id}], "tags_evaltype": any_tag, "tags": tags})];
+
     // A host has problems of its own, and the cluster has others about it.
     if !hosts.is_empty() {
         scopes.push(json!({"hosts": hosts}));
     }
+
     let now = UNIX_EPOCH.elapsed().unwrap_or_default();
     // Zabbix counts whole minutes.
     let start = now.as_secs() / 60 * 60 - 60;
@@ -158,10 +164,12 @@ fn create(
         scope["timeperiods"] =
             json!([{"start_date": start, "period": (end - start).max(MIN_PERIOD_SECONDS)}]);
     }
+
     server
         .api
         .mutate::<Value>("maintenance.create", &json!(scopes))
         .context(format!("silencing {object}"))?;
+
     let query = json!({"output": ["eventid"], "groupids": [group_id], "evaltype": any_tag, "tags": tags.iter().map(|tag| json!({"tag": tag["tag"], "value": object, "operator": 1})).collect::<Value>()});
     if hosts.is_empty() && server.query_list::<Value>("problem.get", &query)?.is_empty() {
         cli::info(format!("{object} has no open problem now; check its spelling if you have expected one"));

@@ -50,6 +50,7 @@ pub(super) fn run(
     let sender = Sender::new(vec![(host, port)], Some(&tls), false, ACTION_TIMEOUT, &context.stop)
         .context("preparing to send")?;
     let mut test = Test { server, sender, host: platform.zabbix_cluster_host(), context };
+
     let give_up_at = Instant::now() + RELOAD_TIME;
     loop {
         let alerts = test.raise();
@@ -62,6 +63,7 @@ pub(super) fn run(
                 &alert.error
             })
         };
+
         match &alerts?[..] {
             [] if Instant::now() < give_up_at => {}
             [] => {
@@ -84,6 +86,7 @@ impl Test<'_> {
         if let Some((server, error)) = reply.err().into_iter().flatten().next() {
             return Err(error).context(format!("asking {server}"));
         }
+
         Ok(())
     }
 
@@ -102,6 +105,7 @@ impl Test<'_> {
             return Err(Error::invalid(format!("looking for the host {}", self.host), "Zabbix lacks it")
                 .hint("run `cluster-up --part monitoring`"));
         }
+
         let earlier_event = self.last_event(&triggers)?;
         let sent_at = Instant::now();
         self.send("An operator is testing that problems reach you.")?;
@@ -118,6 +122,7 @@ impl Test<'_> {
                 return Ok(alerts);
             }
         }
+
         Err(Error::unavailable("waiting for the messages", self.context.stop.reason()))
     }
 }

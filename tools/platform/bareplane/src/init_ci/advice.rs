@@ -28,6 +28,7 @@ pub(super) fn about_build(application: &Application) {
             "if it needs another, change it in the pipeline and the Dockerfile",
         );
     }
+
     let mut has_tests = false;
     for path in &application.build_files {
         let text: String = sources::read(path).split_whitespace().collect();
@@ -41,6 +42,7 @@ pub(super) fn about_build(application: &Application) {
                 "give the stage `services` instead, exclude those tests, or use a runner with Docker",
             );
         }
+
         if SKIP_SETTINGS.iter().any(|setting| text.contains(setting)) {
             warn_with_hint(
                 format!("{} skips tests, and the gate judges only those that run", path.display()),
@@ -48,6 +50,7 @@ pub(super) fn about_build(application: &Application) {
             );
         }
     }
+
     if !has_tests {
         warn_with_hint(
             "the project has no tests, so the stage `gates` will fail",
@@ -72,6 +75,7 @@ pub(super) fn about_image(application: &Application, build_file: &Path) {
         }
         return;
     }
+
     let replace_hint =
         "to get one that only copies the build's result, remove it and run `bareplane init ci` again";
     let dockerfile = match Dockerfile::parse(&sources::read(build_file), Variables::new(), &Variables::new())
@@ -90,11 +94,13 @@ pub(super) fn about_image(application: &Application, build_file: &Path) {
             replace_hint,
         );
     }
+
     let last_instructions = dockerfile.stages.last().map_or(&[][..], |stage| &stage.instructions);
     let user = last_instructions
         .iter()
         .rfind(|instruction| instruction.keyword == "USER")
         .and_then(|user| user.words(&Variables::new()).ok());
+
     if user.and_then(|words| sources::leading_number(words.first()?)).is_none_or(|id| id == 0) {
         warn_with_hint(
             format!("{name} sets no numeric USER other than 0, which a chart with runAsNonRoot needs"),
@@ -117,6 +123,7 @@ pub(super) fn about_runtime(application: &Application, runtime: &Runtime, has_ow
             "set `args` in the chart's values.yaml, and COPY the files that they name in the Dockerfile",
         );
     }
+
     if has_own_chart {
         cli::info("the pipeline compares the image with the chart in the repository of charts");
     } else if !runtime.is_port_known {
@@ -134,11 +141,13 @@ pub(super) fn about_runtime(application: &Application, runtime: &Runtime, has_ow
             "the application's own port is privileged or not fixed: the chart sets {variable} to {port}"
         ));
     }
+
     for directory in &runtime.writable_directories {
         cli::info(format!(
             "the application logs to {directory}, which must be among the chart's writable directories"
         ));
     }
+
     for key in
         settings.keys().filter(|key| settings.get(key).is_some_and(|value| names_local_server(key, &value)))
     {
@@ -150,9 +159,11 @@ pub(super) fn about_runtime(application: &Application, runtime: &Runtime, has_ow
             VARIABLES_HINT,
         );
     }
+
     for variable in settings.required_variables() {
         warn_with_hint(format!("the application's settings need the variable {variable}"), VARIABLES_HINT);
     }
+
     if settings
         .get("server.address")
         .is_some_and(|address| ["localhost", "127.0.0.1"].contains(&address.as_str()))
@@ -162,6 +173,7 @@ pub(super) fn about_runtime(application: &Application, runtime: &Runtime, has_ow
             VARIABLES_HINT,
         );
     }
+
     let build_text: String = application.build_files.iter().map(|path| sources::read(path)).collect();
     let has_any = |text: &str, names: &[&str]| names.iter().any(|name| text.contains(name));
     let has_database =
@@ -175,6 +187,7 @@ pub(super) fn about_runtime(application: &Application, runtime: &Runtime, has_ow
             VARIABLES_HINT,
         );
     }
+
     if settings.keys().any(|key| key == "spring.config.import") {
         warn_with_hint(
             "spring.config.import loads settings that are not read here",

@@ -94,9 +94,11 @@ pub(super) fn select(mut modules: Vec<Application>, name: &str) -> Result<Applic
     if modules.iter().any(|module| module.name() == name) {
         modules.retain(|module| module.name() == name);
     }
+
     let best = modules.iter().map(Application::likelihood).max();
     modules.retain(|module| Some(module.likelihood()) == best);
     modules.sort_by_key(|module| !module.is_sample());
+
     let mut module = modules.pop().ok_or_else(|| Error::invalid(context, "no module builds a jar"))?;
     module.siblings = all.into_iter().filter(|(name, _)| *name != module.name()).collect();
 
@@ -112,6 +114,7 @@ pub(super) fn select(mut modules: Vec<Application>, name: &str) -> Result<Applic
             format!("{text} has an unknown property or a special character"),
         ));
     }
+
     if !modules.is_empty() {
         let others: Vec<_> = modules.iter().map(Application::name).collect();
         cli::warn_with_hint(

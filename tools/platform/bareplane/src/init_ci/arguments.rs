@@ -46,6 +46,7 @@ impl Arguments {
         let connectors = ["applicationConnectors:", "connector:"].iter().find_map(|key| text.split_once(key));
         let port = connectors
             .and_then(|(_, rest)| sources::leading_number(rest.split_once("port:")?.1.trim_start()));
+
         Self {
             words: vec!["server".to_owned(), CONFIGURATION_PATH.to_owned()],
             configuration: Some(path.components().skip(1).collect()),

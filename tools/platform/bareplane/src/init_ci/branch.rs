@@ -21,6 +21,7 @@ pub(super) fn find_default() -> String {
     if let Some(name) = head.as_ref().and_then(|head| head.strip_prefix("refs/remotes/origin/")) {
         return name.to_owned();
     }
+
     let exists =
         |name: &&str| git(&["rev-parse", "--verify", "--quiet", &format!("refs/heads/{name}")]).is_some();
     let usual = ["main", "master"].into_iter().find(exists).map(str::to_owned);

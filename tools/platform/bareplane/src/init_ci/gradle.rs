@@ -67,6 +67,7 @@ fn included_modules(settings: &str) -> Vec<String> {
     let statements = lines.join("\n").replace(",\n", ",").replace("(\n", "(");
     let is_include =
         |line: &&str| line.strip_prefix("include").is_some_and(|rest| !rest.starts_with(char::is_alphabetic));
+
     statements
         .lines()
         .filter(is_include)
@@ -85,6 +86,7 @@ fn module_directory(settings: &str, path: &str) -> PathBuf {
         .filter(|texts| texts.len() == 2 && texts[0].trim_start_matches(':') == path)
         .map(|texts| texts[1])
         .next();
+
     moved
         .map_or_else(
             || path.replace(':', "/"),
@@ -109,6 +111,7 @@ fn java_version(script: &str, properties: &str) -> Option<u32> {
             if words.contains(&name) { parse(value) } else { None }
         })
     };
+
     let mut expressions =
         JAVA_MARKS.iter().flat_map(|mark| script.split(mark).skip(1)).filter_map(|rest| rest.lines().next());
     expressions.find_map(|expression| parse(expression).or_else(|| look_up(expression)))
@@ -144,6 +147,7 @@ fn find_packaging(own_script: &str, shared_scripts: &str, main_classes: &[String
     let is_class_name = |name: &&str| name.chars().all(|c| c.is_ascii_alphanumeric() || "._".contains(c));
     let has_spring_boot =
         [own_script, shared_scripts].iter().any(|text| text.to_lowercase().contains("boot"));
+
     if has_spring_boot && main_classes.iter().any(|text| text.contains("org.springframework.boot")) {
         Some(Packaging::Archive(None))
     } else if own_script.contains("io.quarkus") || own_script.contains("plugins.quarkus") {
@@ -169,6 +173,7 @@ pub(super) fn candidates() -> Vec<Application> {
         .map(|path| sources::read(&path));
     let shared_scripts =
         [read_script(root, "build")].into_iter().chain(conventions).collect::<Vec<_>>().join("\n");
+
     let properties = ["gradle.properties", "gradle/libs.versions.toml"]
         .map(|path| sources::read(Path::new(path)))
         .join("\n");
@@ -179,11 +184,13 @@ pub(super) fn candidates() -> Vec<Application> {
         shared_scripts,
         properties,
     };
+
     let paths = [String::new()].into_iter().chain(included_modules(&settings));
     let modules: Vec<_> = paths.map(|path| (module_directory(&settings, &path), path)).collect();
     let build_files: Vec<_> =
         modules.iter().filter_map(|(directory, _)| script(directory, "build")).collect();
     let with_sources = modules.iter().filter(|(directory, _)| directory.join("src").is_dir());
+
     with_sources
         .map(|(directory, path)| Application {
             build_files: build_files.clone(),
@@ -209,11 +216,13 @@ impl Project {
         let (oldest_java, latest_java) = java_range(wrapper_version());
         let java = supported_java(stated_java.unwrap_or(latest_java)).max(oldest_java);
         let id = path.rsplit(':').next().filter(|name| !name.is_empty()).unwrap_or(&self.name).to_owned();
+
         let group = scripts.iter().find_map(|script| assigned_text(script, "group"));
         let group = group
             .or_else(|| self.properties.lines().find_map(|line| line.strip_prefix("group=")))
             .unwrap_or(&self.name);
         let hint = "apply the plugin of Spring Boot, Shadow or `application`, or change the ENTRYPOINT of the Dockerfile";
+
         Application {
             group_id: group.to_owned(),
             directory: directory.to_owned(),
@@ -250,6 +259,7 @@ fn build(directory: &Path, path: &str, java: u32, packaging: Packaging) -> Build
         });
         format!("{gradle} --no-daemon build{task}")
     };
+
     let base = directory.join("build").display().to_string();
     let (commands, output, image_path, java_arguments) = match packaging {
         Packaging::Archive(task) => {
@@ -277,9 +287,11 @@ fn build(directory: &Path, path: &str, java: u32, packaging: Packaging) -> Build
             )
         }
     };
+
     let output = format!("{base}/{output}");
     let module_task =
         format!("--no-daemon {}", values::quoting::shell_word(&format!(":{path}:build").replace("::", ":")));
+
     Build {
         image,
         module_commands: commands

@@ -28,6 +28,7 @@ pub(super) fn candidates() -> Result<Vec<Application>> {
     let enforced_java = build_files.iter().filter_map(|path| enforced_java(&sources::read(path))).max();
     let archives =
         modules.iter().filter(|module| ["jar", "war", "quarkus"].contains(&module.get("packaging").as_str()));
+
     Ok(archives
         .map(|module| Application {
             build_files: build_files.clone(),
@@ -63,6 +64,7 @@ fn describe(module: &Module, signs_artifacts: bool, enforced_java: Option<u32>) 
         let all_archives = archive.with_file_name(format!("*.{}", module.get("packaging")));
         (all_archives.display().to_string(), archive.display().to_string(), "/app/app.jar", "/app/app.jar")
     };
+
     Application {
         id: module.get("artifactId"),
         group_id: module.get("groupId"),

@@ -39,6 +39,7 @@ pub(crate) fn run(name: &str, path: &Path, out: &mut Out) -> Result {
         (service.settings_path(), service.settings()),
         (PathBuf::from(SCAN_POLICY_FILE), SCAN_POLICY.to_owned()),
     ];
+
     let runtime = Runtime::find(&application);
     let own_chart = find_own_chart(&service);
     if !is_example {
@@ -48,6 +49,7 @@ pub(crate) fn run(name: &str, path: &Path, out: &mut Out) -> Result {
             None => files.extend(service.chart(&runtime)),
         }
     }
+
     let (kept, missing): (Vec<_>, Vec<_>) = files.into_iter().partition(|(path, _)| path.exists());
     if missing.is_empty() {
         return Err(Error::invalid(format!("writing {}", path.display()), "it exists")
@@ -64,6 +66,7 @@ pub(crate) fn run(name: &str, path: &Path, out: &mut Out) -> Result {
         advice::about_image(&application, &service.dockerfile_path());
         advice::about_runtime(&application, &runtime, own_chart.is_some());
     }
+
     for (path, text) in missing {
         std::fs::create_dir_all(path.with_file_name("")).context(format!("writing {}", path.display()))?;
         create_file(&path, &text)?;

@@ -55,11 +55,13 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
     if depth == MAX_DEPTH {
         return Err(Error::invalid(context, "the modules are nested too deeply"));
     }
+
     let text = Input::File(path.to_owned()).read_text(MAX_POM_BYTES)?;
     let document = xml::parse(&text).invalid(context)?;
     let project = document.root_element();
     let mut module = Module { directory: path.with_file_name(""), ..parent.clone() };
     module.properties.insert("project.packaging".to_owned(), "jar".to_owned());
+
     let is_default = |profile: &Node| {
         elements(*profile, &["activation"])
             .map(setting)
@@ -70,6 +72,7 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
     module
         .properties
         .extend(sections.iter().flat_map(|section| elements(*section, &["properties"])).map(setting));
+
     module.properties.extend(configured_properties());
     module.has_spring_boot_parent |=
         elements(project, &["parent"]).any(|node| setting(node).1 == "spring-boot-starter-parent");
@@ -79,6 +82,7 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
         let (name, value) = setting(node);
         module.properties.insert(format!("project.{name}"), value);
     }
+
     for profile in elements(project, &["profiles"]) {
         let Some((_, file)) =
             elements(profile, &["activation", "file"]).map(setting).find(|(name, _)| name == "exists")
@@ -89,6 +93,7 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
         add_plugins(&mut plugins, elements(profile, &["build", "plugins"]));
         module.conditional_plugins.push((without_base_directory(&file), plugins));
     }
+
     for section in &sections {
         add_plugins(&mut module.plugins, elements(*section, &["build", "plugins"]));
         add_plugins(
@@ -100,6 +105,7 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
         let path = module.directory.join(name);
         read(&if path.is_file() { path } else { path.join("pom.xml") }, &module, depth + 1, modules)?;
     }
+
     for (file, plugins) in module.conditional_plugins.clone() {
         if module.directory.join(file).exists() {
             for (name, settings) in plugins {
@@ -107,6 +113,7 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
             }
         }
     }
+
     modules.push(module);
     Ok(())
 }
@@ -182,6 +189,7 @@ impl Module {
             "${maven.compiler.source}",
             "${java.version}",
         ];
+
         configured
             .into_iter()
             .flatten()

@@ -123,6 +123,7 @@ impl<'a> Service<'a> {
         if let Some(version) = &build.version {
             _ = writeln!(text, "ARG PROJECT_VERSION={version}");
         }
+
         _ = writeln!(text, "COPY {} {}", build.output, build.image_path);
         if let Some(path) = &runtime.arguments.configuration {
             _ = writeln!(text, "COPY {} {}", path.display(), arguments::CONFIGURATION_PATH);

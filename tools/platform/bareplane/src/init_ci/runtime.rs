@@ -38,6 +38,7 @@ impl Runtime {
                 .iter()
                 .any(|text| text.contains("org.springframework.boot"));
         let arguments = Arguments::find(application);
+
         let port_key = settings.port_key();
         let (port, port_variable) = match settings.port() {
             Some((_, port)) if port >= FIRST_UNPRIVILEGED_PORT => (Some(port), None),
@@ -46,6 +47,7 @@ impl Runtime {
             _ if has_framework => (Some(DEFAULT_PORT), None),
             _ => (port_in_code(application), None),
         };
+
         let log_files = sources::files_below(&resources).into_iter().filter(|path| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
             path.parent() == Some(&resources) && LOG_SETTINGS.iter().any(|prefix| name.starts_with(prefix))
@@ -54,6 +56,7 @@ impl Runtime {
             log_files.flat_map(|path| absolute_log_paths(&sources::read(&path))).collect();
         paths.extend(settings.get("logging.file.path").map(|directory| format!("{directory}/")));
         paths.extend(settings.get("logging.file.name"));
+
         Self {
             port: port.unwrap_or(DEFAULT_PORT),
             is_port_known: port.is_some(),

@@ -25,6 +25,7 @@ pub(super) fn files_below(directory: &Path) -> Vec<PathBuf> {
             if is_directory { &mut directories } else { &mut files }.push(entry.path());
         }
     }
+
     files.sort();
     files
 }

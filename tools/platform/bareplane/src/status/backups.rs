@@ -33,6 +33,7 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
             );
         }
     }
+
     if survey.platform.monitor().is_some() {
         for (host, _) in planes.iter() {
             judge_zabbix_dump(survey, host, report);
@@ -96,6 +97,7 @@ fn last_failure(survey: &Survey, host: &str, schedule: &str) -> Option<String> {
             if is_uncopied { "has not reached the off-site store" } else { "failed" }
         ));
     }
+
     let age = copy_age.filter(|age| *age > max_age(schedule))?;
     Some(format!("no backup has reached the off-site store for {}", coarse(age)))
 }

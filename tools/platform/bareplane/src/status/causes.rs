@@ -45,6 +45,7 @@ pub(super) fn judge_disks(survey: &Survey, report: &mut Report) {
             let finding = report
                 .add(Status::Warn, DISK.check, host, format!("{mount} uses {percent} % of its {kind}"), &next)
                 .file(mount);
+
             if percent >= FULL_PERCENT {
                 finding.status = Status::Fail;
                 finding.severity = Severity::Critical;
@@ -79,6 +80,7 @@ pub(super) fn judge_pod_network(survey: &Survey, report: &mut Report) {
     if survey.platform.cluster.skip_checks.iter().any(|check| check == "traffic") {
         return;
     }
+
     let mut sources: BTreeMap<BTreeSet<String>, Vec<&str>> = BTreeMap::new();
     let mut unchecked = Vec::new();
     for host in survey.reached(survey.nodes()).filter(|host| survey.covers(&host.name)) {
@@ -91,6 +93,7 @@ pub(super) fn judge_pod_network(survey: &Survey, report: &mut Report) {
         let silent = probe.records("silent-node").into_iter().map(|SilentNode { node }| node).filter(is_up);
         sources.entry(silent.collect()).or_default().push(&host.name);
     }
+
     let next = survey.args.remote.flow_line("cluster-up --part verify");
     for (silent, hosts) in sources.into_iter().filter(|(silent, _)| !silent.is_empty()) {
         let why = format!("no connection from here to the DNS pods on {}", abridged(&Vec::from_iter(silent)));

@@ -117,9 +117,11 @@ impl CheckResult {
                 _ => result.has_unreadable_finding = true,
             }
         }
+
         if result.has_unreadable_finding {
             result.messages.push("it has printed a finding that cannot be read".to_owned());
         }
+
         result.findings.sort_by_key(|finding| (!is_urgent(finding), finding["severity"] != "critical"));
         result
     }
@@ -158,10 +160,12 @@ impl CheckResult {
             is_urgent,
             delay: (1, ""),
         };
+
         let mut notices = Vec::new();
         if !self.is_complete() || self.status == 1 && self.findings.is_empty() {
             notices.push(notice("", name, true, self.join(&self.messages)));
         }
+
         let (listed, rest) = self.findings.split_at(self.findings.len().min(MAX_PROBLEMS));
         for finding in listed {
             let identity = ["check", "target", "file", "want"]
@@ -174,6 +178,7 @@ impl CheckResult {
                 headline(finding) + &fix,
             ));
         }
+
         if let Some(worst) = rest.first() {
             let text = format!(
                 "{} more findings have no problem of their own; run the check to see them",
@@ -181,6 +186,7 @@ impl CheckResult {
             );
             notices.push(notice("more", name, is_urgent(worst), text));
         }
+
         let mut ids = BTreeSet::new();
         notices.retain(|notice| ids.insert(notice.id.clone()));
         notices
@@ -206,12 +212,14 @@ fn update_state(path: &Path, notices: &[Notice], ended: &[String]) -> Result<()>
     let context = format!("writing {}", path.display());
     let directory = path.parent().unwrap_or(path);
     fs::create_dir_all(directory).unavailable(&context)?;
+
     let _lock = files::Lock::acquire_blocking(&directory.join(".lock")).unavailable(&context)?;
 
     let mut tracker = Tracker::read(path)?;
     for notice in notices {
         tracker.entry(&notice.id).raise();
     }
+
     tracker.end_run(Hold::None, |id, _| !ended.iter().any(|ended_id| ended_id == id));
     tracker.save(path).unavailable(context)
 }
@@ -227,16 +235,19 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     if result.has_unreadable_finding {
         cli::warn(format!("{name} has printed a finding that cannot be read"));
     }
+
     let markers = state.join("checks").join(host);
     fs::create_dir_all(&markers)
         .invalid(format!("creating {}", markers.display()))
         .map_err(|error| error.hint("run as root, or use --state"))?;
+
     // The marker is empty once Zabbix has accepted a value; until then each run waits for the discovery.
     let marker = markers.join(name);
     let is_known = fs::metadata(&marker).is_ok_and(|file| file.len() == 0);
     if fs::write(&marker, if is_known { "" } else { "new\n" }).is_err() {
         cli::warn("the state cannot be saved; sending all the same");
     }
+
     let mut checks = recent_checks(&markers);
     checks.insert(name.clone());
 
@@ -259,10 +270,12 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     if triggers == Triggers::All {
         notices.clear();
     }
+
     let mut values =
         vec![discovery, zabbix::checks(host, checks.iter().map(String::as_str), triggers), summary];
     values.extend(notices.iter().map(|notice| items.value(host, &notice.id, &notice.text)));
     values.extend(ended.iter().map(|id| items.value(host, id, "ok")));
+
     let timeout = if is_known && !has_problems { Duration::ZERO } else { DISCOVERY_TIMEOUT };
     let delivery = zabbix::send(&args.server, &options, timeout, &values)?;
     delivery.messages.lines().for_each(cli::warn);
@@ -272,6 +285,7 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     if triggers == Triggers::Silence {
         update_state(&state_file, &notices, &ended)?;
     }
+
     if delivery.is_complete {
         // `status` reads the time of `sent`.
         fs::write(&marker, "")

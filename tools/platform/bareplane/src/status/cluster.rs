@@ -66,9 +66,11 @@ pub(super) fn hosts(survey: &Survey) -> Report {
                 report.not_checked(&host.name, failure, &survey.args.remote.flow_line("cluster-up plan"));
                 continue;
             }
+
             let login = survey.ssh(&host.name, "true");
             let finding = report.add(Status::Fail, UNREACHABLE, &host.name, failure, &login);
             finding.severity = Severity::Critical;
+
             if let Some(address) = host.addresses().next()
                 && is_silent(failure)
             {
@@ -78,6 +80,7 @@ pub(super) fn hosts(survey: &Survey) -> Report {
             }
         }
     }
+
     let total = survey.platform.hosts.len();
     let reached = total - report.findings.len();
     causes::judge_existence(survey, &mut report);
@@ -93,6 +96,7 @@ pub(super) fn balancers(survey: &Survey) -> Report {
     if total == 0 {
         return Report::absent("balancers", "balancers");
     }
+
     let mut report = Report::new("balancers");
     let running: Vec<_> = survey.results(survey.platform.balancers(), "units", &mut report);
     let has_daemons = |(host, units): &(&str, &Probe)| {
@@ -113,6 +117,7 @@ fn backends(survey: &Survey, running: &[&platform::Host], report: &mut Report) {
         let servers = probe.records::<Server>("lb-server");
         let served: BTreeSet<_> =
             servers.iter().filter(|server| is_up(server)).map(|server| &server.backend).collect();
+
         for server in servers.iter().filter(|server| !is_up(server)) {
             let single = if served.contains(&server.backend) {
                 Some((server.name.clone(), server.status.clone()))
@@ -124,6 +129,7 @@ fn backends(survey: &Survey, running: &[&platform::Host], report: &mut Report) {
             hosts.insert(host);
         }
     }
+
     for ((single, is_api), (backends, hosts)) in outages {
         let backends = abridged(&Vec::from_iter(backends));
         let hosts = Vec::from_iter(hosts);
@@ -141,6 +147,7 @@ fn backends(survey: &Survey, running: &[&platform::Host], report: &mut Report) {
             let why = format!("no server is up behind {}", abridged(&hosts));
             report.add(Status::Fail, "backend", &backends, why, &next)
         };
+
         // The servers have findings of their own, which are the cause. The holder of the address reports an outage.
         let is_effect = match survey.scope {
             Scope::Host(host) => single.is_some() || is_standby(survey, host),
@@ -161,12 +168,14 @@ fn is_standby(survey: &Survey, host: &str) -> bool {
 fn addresses(survey: &Survey, running: &[&platform::Host], report: &mut Report) -> String {
     let mut views: BTreeMap<String, Vec<(&str, VirtualAddress)>> = BTreeMap::new();
     survey.results(running.iter().copied(), "vip", report);
+
     // A balancer whose daemons are down may still have the address.
     for host in survey.platform.balancers().filter(|host| survey.covers(&host.name)) {
         for address in survey.probes.get(&host.name, "vip").records::<VirtualAddress>("vip") {
             views.entry(address.vip.clone()).or_default().push((&host.name, address));
         }
     }
+
     let mut holders = Vec::new();
     for (vip, views) in &views {
         let names: Vec<_> = views.iter().filter(|(_, view)| view.local).map(|(host, _)| *host).collect();
@@ -176,6 +185,7 @@ fn addresses(survey: &Survey, running: &[&platform::Host], report: &mut Report) 
             ([], Some(_)) => format!("{vip} on no machine"),
             _ => format!("{vip} on {}", names.join(" and ")),
         });
+
         if let Some((host, view)) = problem {
             let why = match view.verdict.as_str() {
                 "none" => "no machine answers for the address",
@@ -187,6 +197,7 @@ fn addresses(survey: &Survey, running: &[&platform::Host], report: &mut Report) 
             report.add(Status::Fail, "address", vip, why, &next).severity = Severity::Critical;
         }
     }
+
     if holders.is_empty() { "address not checked".to_owned() } else { holders.join(", ") }
 }
 
@@ -205,6 +216,7 @@ pub(super) fn etcd(survey: &Survey) -> Report {
         let healthy = members.iter().filter(|member| member.healthy == Some(true)).count();
         members_summary =
             format!("{healthy} of {} healthy, leader {}", members.len(), leader.unwrap_or("none"));
+
         let logs = |host: &str| survey.ssh(host, "journalctl -u kubelet -n 30 --grep etcd");
         report.adopt(probe.records("finding"), |finding| logs(&finding.target));
         if !probe.has_result() {
@@ -212,6 +224,7 @@ pub(super) fn etcd(survey: &Survey) -> Report {
                 Severity::Critical;
         }
     }
+
     let backup_summary = backups::judge(survey, &mut report);
     report.with_summary(format!("{members_summary}; {backup_summary}"))
 }
@@ -227,6 +240,7 @@ pub(super) fn nodes(survey: &Survey) -> Report {
         .iter()
         .filter(|finding| finding.check == "node-ready" && finding.status == Status::Pass)
         .count();
+
     let total = survey.nodes().count();
     let mut versions: Vec<_> = findings
         .iter()
@@ -235,6 +249,7 @@ pub(super) fn nodes(survey: &Survey) -> Report {
         .collect();
     versions.sort();
     versions.dedup();
+
     report.adopt(findings, |finding| match survey.platform.host(&finding.target) {
         Some(_) if finding.check.contains("version") => survey.args.remote.flow_line("cluster-up plan"),
         Some(host) if finding.check.starts_with("node-") => {
@@ -254,6 +269,7 @@ fn is_installed(survey: &Survey, key: &str, unit: &str, report: &mut Report) -> 
     if survey.scope != Scope::Everything || units.is_empty() || units.iter().any(|unit| !unit.is_missing) {
         return true;
     }
+
     let next = survey.args.remote.flow_line("cluster-up plan");
     report.add(
         Status::Warn,
@@ -272,6 +288,7 @@ pub(super) fn certificates(survey: &Survey) -> Report {
     if cluster.kubelet_certificates.is_some() || cluster.certificate_renewal.is_some() {
         survey.results(survey.nodes(), "units", &mut report);
     }
+
     let has_approver = cluster.kubelet_certificates.is_some()
         && is_installed(survey, "cluster.kubelet_certificates", "bareplane-approver.service", &mut report);
     let has_renewal = cluster.certificate_renewal.is_some()
@@ -283,6 +300,7 @@ pub(super) fn certificates(survey: &Survey) -> Report {
         if has_approver && is_control_plane {
             survey.require_units(host, units, &["bareplane-approver.service"], &mut report);
         }
+
         if has_renewal
             && survey.require_units(host, units, &["bareplane-renewal.timer"], &mut report)
             && units
@@ -298,14 +316,17 @@ pub(super) fn certificates(survey: &Survey) -> Report {
                 &next,
             );
         }
+
         let certificates = probe.records::<Certificate>("certificate");
         if certificates.is_empty() && probe.status == Some(0) && survey.age(host, "ca").is_some() {
             let next = survey.args.remote.flow_line("cluster-up");
             report.not_checked(host, "cert-expiry has printed none of its certificates", &next);
         }
+
         remaining.extend(certificates.iter().map(|certificate| certificate.remaining_s));
         let on_host = |finding: Finding| Finding { target: format!("{host} {}", finding.target), ..finding };
         let findings = probe.records("finding").into_iter().map(on_host).collect();
+
         report.adopt(findings, |finding| match finding.check.as_str() {
             "expiry" | "stale" | "not-restarted" => survey.args.remote.flow_line("cluster-renew plan"),
             _ => survey.ssh(
@@ -314,6 +335,7 @@ pub(super) fn certificates(survey: &Survey) -> Report {
             ),
         });
     }
+
     super::hardening::judge_tls(survey, &mut report);
     let first = match remaining.iter().min() {
         None => return report,

@@ -21,6 +21,7 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
         .reached(survey.platform.hosts.iter())
         .filter(|host| !matches!(host.roles[..], [Role::Worker | Role::Monitor]));
     let mut probes = survey.results(hosts, "components", &mut components);
+
     // If the API is away, the area says so already.
     probes.extend(survey.cluster_result("objects", Probe::has_result, &mut Report::new("rollouts")));
 
@@ -29,6 +30,7 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
     adopted.adopt(probes.iter().flat_map(|(_, probe)| probe.records("finding")).collect(), |finding| {
         next_command(survey, finding)
     });
+
     // The cron job's own status hides a failure while the next run is active, which may be at every check.
     for finding in adopted.findings.iter_mut().filter(|finding| {
         finding.check == JOB_FAILED.check
@@ -38,6 +40,7 @@ pub(super) fn add_findings(survey: &Survey, reports: &mut [Report]) {
         finding.status = Status::Fail;
         finding.severity = Severity::High;
     }
+
     findings.extend(adopted.findings);
     for report in reports {
         let own = findings.extract_if(.., |finding| area(finding) == report.area);

@@ -23,6 +23,7 @@ pub(super) fn send(mut options: Options, message: &str, ca_file: &str, context: 
     if Path::new(ca_file).exists() {
         options.push(("cacert", ca_file.to_owned()));
     }
+
     let mut curl = Command::new("curl");
     curl.args(["--disable", "--silent", "--show-error", "--globoff", "--config", "-"]);
     let output = process::run(
@@ -33,6 +34,7 @@ pub(super) fn send(mut options: Options, message: &str, ca_file: &str, context: 
     if output.exit.success() {
         return Ok(());
     }
+
     Err(Error::unavailable(
         context,
         String::from_utf8_lossy(&output.stderr).lines().next().unwrap_or("no response"),

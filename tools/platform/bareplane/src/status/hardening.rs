@@ -29,12 +29,14 @@ pub(super) fn judge_tls(survey: &Survey, report: &mut Report) {
         let fix = Some("replace the files that tls names".into());
         report.adopt(vec![Finding { target, fix, ..finding }], |_| next.clone());
     }
+
     if survey.platform.tls.is_none()
         || probes.is_empty()
         || probes.iter().any(|(_, probe)| probe.is_complete())
     {
         return;
     }
+
     let finding = report.add(
         Status::Unknown,
         "tls-not-checked",
@@ -46,6 +48,7 @@ pub(super) fn judge_tls(survey: &Survey, report: &mut Report) {
         // No port serves it, so there is nothing to check.
         finding.status = Status::Warn;
     }
+
     if survey.scope != Scope::Everything {
         // A dead ingress has its own alarm. This only keeps the certificate's problem open.
         finding.severity = Severity::Info;
@@ -75,9 +78,11 @@ pub(super) fn note(survey: &Survey) -> Option<Finding> {
     .into_iter()
     .filter_map(|(key, is_covered)| if is_covered { None } else { Some(key) })
     .collect();
+
     if keys.is_empty() {
         return None;
     }
+
     let why =
         format!("the document leaves these protections of bareplane-platform(5) off: {}", keys.join(", "));
     let mut report = Report::new("hardening");

@@ -164,6 +164,7 @@ impl Api<'_> {
             files::replace(&session, token.as_bytes(), &files::Attributes::mode(0o600)).context(CONTEXT)?;
             messages = self.call("alert.get", &query, Some(token));
         }
+
         Ok(messages?[0]["alertid"].clone())
     }
 }
@@ -177,6 +178,7 @@ pub(super) fn check(platform: &Platform) -> Option<Outage> {
     let response = api
         .request("apiinfo.version", &json!({}), None)
         .map(|bytes| String::from_utf8_lossy(&bytes).to_lowercase());
+
     if response
         .as_ref()
         .is_ok_and(|text| text.contains("connecting to database") || text.contains("database error"))

@@ -27,6 +27,7 @@ impl Endpoint {
             None if platform.network.proxy.is_some() => Proxy::Direct,
             None => Proxy::from_variables(|name| std::env::var(name).ok()),
         };
+
         let trust = match std::fs::read(ca_file) {
             Err(error) if error.kind() == ErrorKind::NotFound => Trust::System,
             content => Trust::SystemAndCa(content.context(format!("reading {ca_file}"))?),

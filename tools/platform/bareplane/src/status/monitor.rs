@@ -52,10 +52,12 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     if args.test_alarm {
         return watchdog.send_test().map(|()| Answer::Yes);
     }
+
     let invalid = |reason: &str| Error::invalid(format!("reading {}", args.file), reason);
     let host = platform.host(&name).ok_or_else(|| invalid(&format!("no host is called {name}")))?;
     let endpoint = platform.endpoints.zabbix.as_ref().ok_or_else(|| invalid("it has no endpoints.zabbix"))?;
     fs::create_dir_all(RATES_DIR).unwrap_or_else(|error| cli::warn(format!("creating {RATES_DIR}: {error}")));
+
     let args =
         &StatusArgs { remote: RemoteArgs::for_hints(&args.commands), pipeline: Vec::new(), timeout: None };
 
@@ -68,17 +70,20 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     if let Some(reason) = process::requested_reason() {
         return Err(Error::unavailable("running the checks", reason));
     }
+
     let survey = |scope| Survey { args, platform, probes, scope };
     let [own, cluster] = [Scope::Host(&name), Scope::Cluster(&name)].map(|scope| {
         let mut reports = survey(scope).reports();
         drop_machine_alarms(&mut reports, &name, &probes.get(&name, "machine-limits").records("finding"));
         reports
     });
+
     let operation = Operation::seen_by(&survey(Scope::Host(&name)), &name);
     let mut values = Vec::new();
     if let Operation::Running(hosts) = &operation {
         values.extend(hosts.iter().map(|host| zabbix::value(host, EXCUSE_KEY, "planned")));
     }
+
     values.extend(summaries(host, &own, &cluster));
 
     let is_working_time = is_working_time(platform).unwrap_or(true);
@@ -90,6 +95,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         states.push(state);
         values
     };
+
     values.extend(alarms(&name, &own, "host-problems"));
     if is_reporter {
         let unready = worst_first(&cluster).into_iter().filter(|finding| finding.check == "node-ready");
@@ -100,6 +106,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         values.extend(alarms(&platform.zabbix_cluster_host(), &cluster, "cluster-problems"));
         values.extend(heartbeat::values(platform));
     }
+
     for value in values.iter() {
         out.emit(value)?;
     }
@@ -110,15 +117,18 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     if connection.after_delivery(delivery_time) {
         states.iter().for_each(State::save);
     }
+
     let result = delivery.and_then(|delivery| require_lists(&delivery, &endpoint.server));
 
     let sent_file = Path::new(STATE_DIR).join("sent");
     let mut outage = None;
+
     // Until the first success, cluster-up is watching.
     if host.has_role(Role::ControlPlane) && sent_file.exists() {
         if connection != Connection::Unbroken && result.is_ok() && !watchdog.has_open_problem() {
             heartbeat::restart_count();
         }
+
         outage = match &result {
             Ok(()) => heartbeat::check(platform),
             Err(error) => Some(Outage::Refusal(error.to_string())),
@@ -132,6 +142,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         };
         notified.unwrap_or_else(|error| cli::warn(error.to_string()));
     }
+
     result?;
     // `status` and cluster-up read the file's time.
     fs::create_dir_all(STATE_DIR)
@@ -202,6 +213,7 @@ fn drop_machine_alarms(reports: &mut [Report], poller: &str, by_machine: &[Findi
     let is_same = |left: &Finding, right: &Finding| {
         (&left.target, &left.check, left.status) == (&right.target, &right.check, right.status)
     };
+
     for report in reports.iter_mut().filter(|report| report.area == "hardware") {
         report.findings.retain_mut(|finding| {
             if finding.check == "hardware-not-checked" && finding.target == poller {
@@ -221,6 +233,7 @@ fn summaries(host: &Host, own: &[Report], cluster: &[Report]) -> Vec<Value> {
     fn findings<'a>(reports: &'a [Report], area: &str) -> Vec<&'a Finding> {
         worst_first(reports.iter().filter(|report| report.area == area))
     }
+
     let mut checks = Vec::new();
     if host.has_role(Role::Lb) {
         let is_about_address =
@@ -234,12 +247,14 @@ fn summaries(host: &Host, own: &[Report], cluster: &[Report]) -> Vec<Value> {
             ("cluster-verify", findings(cluster, "nodes")),
         ]);
     }
+
     if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
         checks.push(("cert-expiry", findings(own, "certificates")));
     }
     if checks.is_empty() {
         checks.push(("systemctl", worst_first(own)));
     }
+
     let discovery = zabbix::checks(&host.name, checks.iter().map(|(name, _)| *name), Triggers::None);
     let values = checks.iter().map(|(name, findings)| check_value(&host.name, name, findings));
     std::iter::once(discovery).chain(values).collect()

@@ -28,6 +28,7 @@ impl Operation {
         let hosts: Vec<_> = roll.iter().flat_map(|roll| roll.active.keys().cloned()).collect();
         let place = if hosts.is_empty() { String::new() } else { format!(" at {}", crate::abridged(&hosts)) };
         let idle_time = survey.age(host, "progress").unwrap_or_default();
+
         match roll {
             None if !is_locked => Self::None,
             Some(roll) if !is_locked => Self::Stuck(format!("the roll `{}` has stopped{place}", roll.name)),

@@ -17,6 +17,7 @@ pub(super) fn defect(name: &str, probe: &Probe) -> Option<String> {
         if probe.records::<Value>(kind).is_empty() { Some(format!("it has printed no {kind}")) } else { None }
     };
     let verdict = || unexplained(probe, Finding::is_failing);
+
     match name {
         "login" => None,
         "units" | "steps" | "ages" | "disks" | "shippers" | "pods" | "machine" => {
@@ -64,6 +65,7 @@ fn is_record(line: &str) -> bool {
     fn has_type<T: DeserializeOwned>(record: &Value) -> bool {
         T::deserialize(record).is_ok()
     }
+
     let Ok(record @ Value::Object(_)) = &serde_json::from_str(line) else { return false };
     match record["record"].as_str() {
         Some("finding") => has_type::<Finding>(record),

@@ -26,6 +26,7 @@ fn tile(platform: &Platform, host: &Host, findings: &[&Finding]) -> Value {
     };
     let own: Vec<_> =
         findings.iter().filter(|finding| finding.target.rsplit(' ').next().is_some_and(is_host)).collect();
+
     json!({
         "name": host.name,
         "status": own.first().map_or(json!("ok"), |worst| json!(worst.status)),
@@ -45,6 +46,7 @@ pub(super) fn render(platform: &Platform, reports: &[Report]) -> Result<Vec<u8>>
         records.push(json!({"record": "page-part", "title": "What to do", "text": "Causes come before their effects."}));
         records.extend(findings.iter().map(|finding| problem(finding)));
     }
+
     if notes(reports).next().is_some() {
         records.push(json!({"record": "page-part", "title": "Notes", "text": "These affect no status."}));
         records.extend(notes(reports).map(problem).map(|mut note| {
@@ -52,12 +54,14 @@ pub(super) fn render(platform: &Platform, reports: &[Report]) -> Result<Vec<u8>>
             note
         }));
     }
+
     let input = records.iter().map(|record| format!("{record}\n")).collect::<String>().into_bytes();
     let title = format!(
         "Cluster {} at {:.16} UTC",
         platform.cluster.name,
         cli::rfc3339(SystemTime::now()).to_string().replace('T', " ")
     );
+
     let options = RunOptions { input, max_output_bytes: 256 << 20, ..RunOptions::with_timeout(TIMEOUT) };
     let output = process::run(catalog::command("page-render")?.args(["--title", &title]), &options)
         .context("running page-render")?;

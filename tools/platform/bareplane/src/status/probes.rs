@@ -137,6 +137,7 @@ impl From<&HostResult> for HostProbes {
     fn from(result: &HostResult) -> Self {
         let lines = result.stdout.iter().flat_map(|output| output.lines());
         let mut probes = BTreeMap::new();
+
         // A record that cannot be read leaves its check without a result.
         for ProbeResult { check, status, records, messages } in
             lines.filter_map(|line| serde_json::from_str(line).ok())
@@ -150,6 +151,7 @@ impl From<&HostResult> for HostProbes {
                 },
             );
         }
+
         let failure = match probes.get("login") {
             Some(_) if probes.contains_key("commands") => {
                 Some("Bareplane's commands are missing, or of an earlier release".to_owned())
@@ -186,6 +188,7 @@ impl Probes {
             shell_word(&settings.commands),
             shell_word(&serde_json::json!(settings).to_string())
         );
+
         let commands = local_commands(args, platform, limit * 4 / 5);
         thread::scope(|scope| {
             let start = |(area, argv)| scope.spawn(move || (area, run_local(area, argv, limit)));
@@ -250,6 +253,7 @@ pub(super) fn local_commands(
         ];
         words.iter().map(Into::into).chain(common).collect()
     };
+
     let mut commands = Vec::new();
     if platform.logging.is_some() {
         let index = platform.log_stream("journal");
@@ -262,6 +266,7 @@ pub(super) fn local_commands(
             ]),
         ));
     }
+
     if platform.monitoring.is_some() {
         commands.push(("monitoring", command(&["zbx-sync", "notify", "check", "--tries", "1"])));
     }
@@ -271,6 +276,7 @@ pub(super) fn local_commands(
             [command(&["kafka-lag", "--for", "0s"]), vec!["--pipeline".into(), pipeline.into()]].concat(),
         ));
     }
+
     if args.pipeline.is_empty() && !platform.endpoints.kafka.is_empty() {
         commands.push(("kafka", command(&["kafka-lag", "--all"])));
     }
@@ -281,6 +287,7 @@ pub(super) fn local_commands(
             commands.push(("hardware", command(&[name])));
         }
     }
+
     commands
 }
 
@@ -296,6 +303,7 @@ fn run_local(area: &str, argv: Vec<OsString>, timeout: Duration) -> Probe {
             probe.lines.extend(verdict.lines);
         }
     }
+
     probe.validated(area)
 }
 
@@ -320,6 +328,7 @@ fn run_command(mut argv: Vec<OsString>, input: Vec<u8>, timeout: Duration) -> Pr
     let name = argv.remove(0);
     let output = catalog::command(&name.to_string_lossy())
         .and_then(|mut command| process::run(command.args(argv), &options).context("running a check"));
+
     match output {
         Ok(output) => output.into(),
         Err(error) => {

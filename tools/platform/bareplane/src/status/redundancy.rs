@@ -13,6 +13,7 @@ pub(super) fn judge(survey: &Survey, area: &mut Report) {
     if survey.scope != Scope::Everything {
         return;
     }
+
     let mut report = Report::new("redundancy");
     let result = survey.cluster_result("redundancy", Probe::has_result, &mut report);
     area.findings.append(&mut report.findings);
@@ -28,6 +29,7 @@ pub(super) fn judge(survey: &Survey, area: &mut Report) {
             None => kubectl(survey, "describe nodes"),
         });
     }
+
     let note = |finding| Finding { status: records::Status::Warn, severity: Severity::Info, ..finding };
     area.notes.extend(report.findings.into_iter().map(note));
 }

@@ -89,6 +89,7 @@ pub(super) fn text(reports: &[Report], columns: usize) -> String {
             columns,
         )
     };
+
     let mut text: String = reports.iter().map(area_line).collect();
     let findings = worst_first(reports);
     let cause_of =
@@ -102,6 +103,7 @@ pub(super) fn text(reports: &[Report], columns: usize) -> String {
         text +=
             &cli::wrap_text(&format!("{label} "), &format!("{}: {}", finding.target, finding.check), columns);
         text += &cli::wrap_text("    ", &description(finding), columns);
+
         if finding.check == UNREACHABLE {
             let others = all.iter().map(|(_, other)| *other);
             let folded: Vec<_> = others.filter(|other| cause_of(other) == Some(finding)).collect();
@@ -110,9 +112,11 @@ pub(super) fn text(reports: &[Report], columns: usize) -> String {
         if !advice.is_empty() {
             text += &cli::wrap_text("    fix:  ", advice, columns);
         }
+
         // A command is never wrapped, so that it can be copied.
         text += &cli::wrap_text("    next: ", command, usize::MAX);
     }
+
     text
 }
 
@@ -143,6 +147,7 @@ fn metrics(cluster: &str, reports: &[Report]) -> String {
         };
         STATUSES.map(series)
     });
+
     page.add_family("bareplane_area_status", "1 for the status that an area of the platform has.", states);
     let now =
         SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs_f64().floor();

@@ -165,6 +165,7 @@ impl Survey<'_> {
                 None => missing.push((reason, vec![host], probe)),
             }
         }
+
         for (reason, names, probe) in missing {
             let next = if self.probes.is_reached(names[0]) {
                 self.retry_line(probe)
@@ -176,6 +177,7 @@ impl Survey<'_> {
                 report.not_checked(&target, &reason, &next);
             }
         }
+
         results
     }
 
@@ -194,6 +196,7 @@ impl Survey<'_> {
         if let Some((_, probe @ Probe { defect: Some(defect), .. })) = result {
             report.not_checked(cluster, defect, &self.retry_line(probe));
         }
+
         if result.is_none() {
             match probes.iter().find(|(host, _)| self.probes.is_reached(host)) {
                 Some((_, probe)) => report.not_checked(cluster, &probe.problem(), &self.retry_line(probe)),
@@ -204,6 +207,7 @@ impl Survey<'_> {
                 ),
             }
         }
+
         result
     }
 
@@ -219,14 +223,17 @@ impl Survey<'_> {
         if states.status != Some(0) {
             return false;
         }
+
         let mut all_run = true;
         for unit in units {
             let found = states.unit(unit);
             let state = found.as_ref().map_or("unknown", |found| &found.state);
+
             // The timers start before cluster-up has installed its later parts.
             let is_pending = self.scope != Scope::Everything
                 && unit.starts_with("bareplane-")
                 && found.as_ref().is_some_and(|found| found.is_missing);
+
             if state != "active" && !is_pending {
                 let state = if state == "activating" { "restarting" } else { state };
                 report
@@ -241,6 +248,7 @@ impl Survey<'_> {
                 all_run = false;
             }
         }
+
         all_run
     }
 

@@ -66,6 +66,7 @@ pub(super) fn hardware(survey: &Survey) -> Report {
             }
             None => {}
         }
+
         (results.into_iter().map(|(_, probe)| probe).collect(), next)
     } else if reads_bmcs(survey.platform) {
         let next = with_platform(survey, "redfish-metrics --format text");
@@ -79,6 +80,7 @@ pub(super) fn hardware(survey: &Survey) -> Report {
     } else {
         return Report::absent("hardware", if total == 0 { "BMCs" } else { "login for the BMCs" });
     };
+
     let mut complete = 0;
     for probe in &probes {
         for scrape in probe.records::<Scrape>("scrape") {
@@ -93,6 +95,7 @@ pub(super) fn hardware(survey: &Survey) -> Report {
         }
         report.adopt(probe.records("finding"), |_| with_platform(survey, "redfish-metrics --format text"));
     }
+
     if complete < total && !probes.is_empty() && !report.findings.iter().any(Finding::is_failing) {
         report.not_checked(
             "BMCs",
@@ -107,6 +110,7 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     if survey.platform.monitoring.is_none() {
         return Report::absent("monitoring", "monitoring");
     }
+
     let mut report = Report::new("monitoring");
     let mut reporting = 0;
     for probe in survey.probes.local("monitoring") {
@@ -118,9 +122,11 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
         let why = format!("{zone} is no time zone, so warnings do not wait for working hours");
         report.add(Status::Warn, "working-hours", "monitoring.notify", why, "timedatectl list-timezones");
     }
+
     if survey.scope == Scope::Everything {
         survey.results(survey.platform.hosts.iter(), "ages", &mut report);
     }
+
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
         if !survey.require_units(
             host,
@@ -132,6 +138,7 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
         {
             continue;
         }
+
         let next = survey.ssh(host, "journalctl -u bareplane-checks -n 20");
         match (survey.age(host, "sent"), survey.age(host, "monitoring")) {
             (Some(age), _) if age <= MAX_AGE => {
@@ -163,6 +170,7 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
             }
         }
     }
+
     report.with_summary(format!(
         "{reporting} of {} report to Zabbix",
         plural(survey.platform.hosts.len(), "host")
@@ -196,20 +204,24 @@ fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
             .into_iter()
             .map(soften)
             .partition(|finding: &Finding| finding.check == "silence");
+
         report.adopt(silences, |finding| {
             with_platform(survey, &shell_line(&["zbx-sync", "silence", &finding.target, "--end"]))
         });
         report.notes.append(&mut report.findings);
         report.adopt(findings, |_| next.clone());
     }
+
     let Some(reason) = probe.shortfall() else { return };
     let next = with_platform(survey, "zbx-sync notify check");
     let finding = report.add(Status::Unknown, "recipients-not-checked", "zabbix", reason, &next);
+
     // Zabbix's login is not at hand everywhere that the status is. The check is then not for this machine.
     let secret = survey.platform.logins.get("zabbix").and_then(|login| login.secret()?.parse().ok());
     if probe.status != Some(2) || secret.is_some_and(|secret| cli::read_secret_bytes(&secret).is_ok()) {
         return;
     }
+
     finding.status = Status::Warn;
     if survey.platform.monitoring.as_ref().is_some_and(|monitoring| monitoring.notify.is_some()) {
         report
@@ -226,6 +238,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
     for host in hosts().filter(|host| survey.covers(&host.name)) {
         judge_shippers(survey, &host.name, &mut report);
     }
+
     if survey.platform.logging.is_none() {
         let has_findings = !report.findings.is_empty();
         return if has_findings {
@@ -234,6 +247,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
             Report::absent("logs", "logging")
         };
     }
+
     let mut troubled = BTreeSet::new();
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
         let has_role = |role| survey.platform.host(host).is_some_and(|host| host.has_role(role));
@@ -246,6 +260,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
         if has_role(Role::ControlPlane) && survey.platform.shipped_audit_log().is_some() {
             wanted.push("bareplane-logs-audit.service");
         }
+
         if !survey.require_units(host, units, &wanted, &mut report) {
             troubled.insert(host);
         } else if let Some(age) = survey.age(host, "batch") {
@@ -262,6 +277,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
             troubled.insert(host);
         }
     }
+
     let Some(search) = survey.probes.local("logs").next() else {
         if let Some((_, probe)) = survey.cluster_result("log-servers", Probe::has_result, &mut report) {
             report.adopt(probe.records("finding"), |finding| shell_line(&["curl", "-v", &finding.target]));
@@ -271,6 +287,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
         }
         return report;
     };
+
     let index = survey.platform.log_stream("journal");
     if !search.is_complete() {
         let next = with_platform(survey, &format!("es-query --index {index} --since 5m"));
@@ -283,6 +300,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
         }
         return report.with_summary("arrival not checked");
     }
+
     let heartbeats = search.lines.iter().filter_map(|line| serde_json::from_str::<Heartbeat>(line).ok());
     let arrived: BTreeSet<_> = heartbeats.map(|heartbeat| heartbeat.message).collect();
     let names =
@@ -297,6 +315,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
             &shipper_log(survey, first),
         );
     }
+
     report.with_summary(format!(
         "arriving from {} of {}",
         arriving.len(),
@@ -322,6 +341,7 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
             ),
         );
     }
+
     if let Some(age) = survey.age(host, "damaged").filter(|age| *age < LOSS_REPORT_TIME) {
         add(
             Status::Warn,
@@ -329,6 +349,7 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
             format!("the shipper has put aside damaged state, last written {} ago", coarse(age)),
         );
     }
+
     for (shipper, unit, logs) in [("log_tail", "bytes", "pods' logs"), ("journal_tail", "entries", "journal")]
     {
         let metric = |name: &str| value(&format!("{shipper}_{name}")).filter(|value| *value > 0);
@@ -342,6 +363,7 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
             let status = if age <= MAX_AGE { Status::Fail } else { Status::Warn };
             add(status, alarms::LOSS.check, format!("{loss} lost, last {} ago", coarse(age)));
         }
+
         if metric("delivery_failures").is_some_and(|count| count >= 3) {
             add(
                 Status::Fail,
@@ -351,6 +373,7 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
                 ),
             );
         }
+
         if metric("spool_full").is_some() {
             add(
                 Status::Fail,
@@ -379,6 +402,7 @@ pub(super) fn kafka(survey: &Survey) -> Report {
     if probes.is_empty() {
         return Report::absent("kafka", "endpoints.kafka");
     }
+
     let mut report = Report::new("kafka");
     let mut lag_by_group: BTreeMap<String, i64> = BTreeMap::new();
     let mut age_by_topic: BTreeMap<String, u64> = BTreeMap::new();
@@ -394,6 +418,7 @@ pub(super) fn kafka(survey: &Survey) -> Report {
             .filter(|lag| ["expired", "ahead"].contains(&lag.state.as_str()))
             .map(|lag| (&lag.group, &lag.topic))
             .collect();
+
         for (group, topic) in &lost {
             report.add(
                 Status::Fail,
@@ -403,12 +428,14 @@ pub(super) fn kafka(survey: &Survey) -> Report {
                 &next,
             );
         }
+
         let findings = probe.records::<records::Finding>("finding");
         let is_explained = !lost.is_empty() || findings.iter().any(records::Finding::is_failing);
         report.adopt(findings, |_| next.clone());
         if probe.status == Some(1) && !is_explained {
             report.add(Status::Fail, "lag", target, probe.problem(), &next);
         }
+
         report.require_result(target, probe, &next);
         for lag in lags {
             if lag.topic != format!("{}.parts", lag.group)
@@ -419,6 +446,7 @@ pub(super) fn kafka(survey: &Survey) -> Report {
             *lag_by_group.entry(lag.group).or_default() += lag.messages.unwrap_or_default();
         }
     }
+
     let summary = match lag_by_group.iter().max_by_key(|(_, lag)| **lag) {
         None if report.findings.is_empty() => "no consumer groups".to_owned(),
         None => String::new(),
@@ -427,6 +455,7 @@ pub(super) fn kafka(survey: &Survey) -> Report {
             format!("{}; {group} is furthest behind, by {lag}", plural(lag_by_group.len(), "group"))
         }
     };
+
     let stalest = age_by_topic.into_iter().max_by_key(|(_, age)| *age);
     let freshness = stalest.map(|(topic, age)| {
         format!("; {topic} is least fresh, {} old", coarse(std::time::Duration::from_millis(age)))

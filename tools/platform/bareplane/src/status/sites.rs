@@ -20,6 +20,7 @@ pub(super) fn urls(survey: &Survey) -> Option<Report> {
         .as_ref()
         .map(|monitoring| monitoring.urls.len())
         .filter(|total| *total > 0)?;
+
     let mut report = Report::new("urls");
     let Some((_, probe)) = survey.cluster_result("urls", Probe::has_result, &mut report) else {
         return Some(report);
@@ -44,6 +45,7 @@ pub(super) fn pipelines(survey: &Survey) -> Option<Report> {
                     .iter()
                     .any(|unit| unit.id == format!("bareplane-{pipeline}.target") && unit.state == "active")
             };
+
             let Some((pipeline, step)) = name.filter(is_started) else { continue };
             total += 1;
             let why = match state.as_str() {
@@ -59,9 +61,11 @@ pub(super) fn pipelines(survey: &Survey) -> Option<Report> {
             report.add(Status::Fail, "step", &format!("step {step} of {pipeline}"), why, &next);
         }
     }
+
     if total == 0 {
         return if report.findings.is_empty() { None } else { Some(report) };
     }
+
     let healthy = total - report.findings.iter().filter(|finding| finding.check == "step").count();
     Some(report.with_summary(format!("{healthy} of {} healthy", plural(total, "step"))))
 }

@@ -53,6 +53,7 @@ fn judge(area: &str, outputs: &[(&str, &str)], local: Vec<(&'static str, Probe)>
         };
         (host.name.clone(), HostProbes::from(&result))
     };
+
     let probes = Probes { hosts: platform.hosts.iter().map(host).collect(), local };
     let survey = Survey {
         args: &Args::parse_from(["t", "--timeout=30s"]).status,
@@ -137,6 +138,7 @@ fn lost_logs_are_reported_for_a_day_and_a_full_spool_while_it_lasts() {
             + &empty("ages");
         judge("logs", &[("w1", &output)], Vec::new())
     };
+
     let report = judge(1060, 1);
     assert_eq!(problems(&report), ["loss w1", "spool w1"]);
     assert!(report.findings[0].why.contains("700 bytes"));
@@ -171,6 +173,7 @@ fn a_single_point_of_failure_is_a_note_with_a_command() {
     let output = passed("redundancy", [finding]);
     let report = judge("rollouts", &[("cp1", &output)], Vec::new());
     assert_eq!(report.status(), Status::Pass);
+
     let text = render::text(&[report], 80);
     assert!(
         text.contains("\nnote shop/") && text.contains("-n shop rollout restart deployment/basket"),
@@ -198,6 +201,7 @@ fn a_host_without_the_commands_is_not_checked_and_may_lack_a_cluster() {
         assert!(report.findings.iter().any(|finding| finding.why.contains("commands are missing")));
         render::worst_first(&[report])[0].check.clone()
     };
+
     let missing = output_of("commands", Probe { status: Some(127), ..Probe::default() });
     assert_ne!(first_check(&missing), "not-built");
     assert_eq!(first_check(&(missing + &empty("no-ca"))), "not-built");

@@ -122,6 +122,7 @@ impl Tracker {
                 tracker.entry(id).raise();
             }
         }
+
         Ok(tracker)
     }
 

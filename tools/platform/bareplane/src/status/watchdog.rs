@@ -101,17 +101,20 @@ impl Watchdog<'_> {
         let start = Path::new(OUTAGE_DIR).join("start");
         let context = format!("writing {OUTAGE_DIR}");
         fs::create_dir_all(&start).context(&context)?;
+
         let started_at = fs::metadata(&start).and_then(|file| file.modified()).context(&context)?;
         let is_short = started_at.elapsed().is_ok_and(|time| time < MIN_OUTAGE)
             && !matches!(outage, Outage::NoHeartbeat(_));
         if !is_reporter || is_short {
             return Ok(());
         }
+
         let body = format!(
             "critical: zabbix of {}: {}\nnext: bareplane status platform.yaml\nSee zabbix in `man bareplane-alarms`.",
             self.host,
             outage.reason()
         );
+
         let started_at = Timestamp::try_from(started_at).unwrap_or_default().min(Timestamp::now());
         self.for_each_channel(|channel| {
             if !channel.has_open_problem() || channel.needs_repeats() {
@@ -197,6 +200,7 @@ impl Watchdog<'_> {
         let now = jiff::Timestamp::now();
         let subject = &format!("{status}: {title} [{host}]");
         let context = format!("sending by {}", channel.name());
+
         match channel {
             Channel::Mail(mail) => {
                 let from = &mail.from;
@@ -208,6 +212,7 @@ impl Watchdog<'_> {
                     self.host,
                     from.rsplit('@').next().unwrap_or_default()
                 );
+
                 let headers =
                     format!("From: {from}\nTo: {to}\nDate: {date}\nMessage-ID: {id}\nSubject: {subject}");
                 let text = format!(
@@ -244,6 +249,7 @@ impl Watchdog<'_> {
                         String::new()
                     },
                 };
+
                 let own = || json!({"text": text, "subject": subject, "body": body, "host": host, "id": id, "status": status.to_uppercase(), "severity": "High"});
                 let json = format.map_or_else(own, |format| format.body(fields, is_resolved)).to_string();
                 let response =
@@ -264,6 +270,7 @@ impl Watchdog<'_> {
         if mail.security != "none" {
             options.push(("ssl-reqd", String::new()));
         }
+
         options.extend(mail.to.iter().map(|address| ("mail-rcpt", address.clone())));
         if let Some(user) = self
             .platform

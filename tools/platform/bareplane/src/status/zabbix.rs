@@ -106,15 +106,18 @@ pub(super) fn send(
     if !discovery_timeout.is_zero() {
         command.args(["--discovery-timeout", &format!("{}s", discovery_timeout.as_secs())]);
     }
+
     let input = values.iter().map(|value| format!("{value}\n")).collect::<String>().into_bytes();
     let RunOutput { exit, stdout, stderr, .. } = process::run(
         &mut command,
         &RunOptions { input, ..RunOptions::with_timeout(SEND_TIMEOUT + discovery_timeout) },
     )
     .context("running zbx-send")?;
+
     let context = format!("sending to {server}");
     let messages = String::from_utf8_lossy(&stderr).into_owned();
     let reason = messages.lines().next().unwrap_or("no response");
+
     match exit {
         ProcessExit::Code(code @ (0 | 1)) => {
             let refused = serde_json::Deserializer::from_slice(&stdout)

@@ -37,6 +37,7 @@ impl Site {
                 )
                 .hint("add spark: {checkpoints: \"s3a://BUCKET/checkpoints\"}"));
             }
+
             let container = json!({
                 "name": "executor",
                 "envFrom": [{"secretRef": {"name": self.pipeline.name, "optional": true}}],
@@ -54,6 +55,7 @@ impl Site {
             self.config[format!("executor.{step}.json")] =
                 json!({"apiVersion": "v1", "kind": "Pod", "spec": spec}).to_string().into();
         }
+
         Ok(())
     }
 
@@ -62,6 +64,7 @@ impl Site {
         if self.steps_with_executors().is_empty() {
             return Vec::new();
         }
+
         let api = "rbac.authorization.k8s.io/v1";
         let name = self.object_name(DRIVER_ID);
         let verbs = ["get", "list", "watch", "create", "patch", "delete", "deletecollection"];
@@ -72,6 +75,7 @@ impl Site {
             DRIVER_ID,
             ("subjects", json!([{"kind": "ServiceAccount", "name": self.driver_account()}])),
         );
+
         binding["roleRef"] = json!({"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name});
         let account =
             self.object("v1", "ServiceAccount", DRIVER_ID, ("automountServiceAccountToken", false.into()));
@@ -84,6 +88,7 @@ impl Site {
         let workload = self.workload(step);
         let variable = |name: &str, value: String| json!({"name": name, "value": value});
         let mut variables = vec![variable("SPARK_SUBMIT", "/opt/spark/bin/spark-submit".to_owned())];
+
         // Ivy keeps the connector below the home directory.
         let mut properties = vec![format!("user.home={}", PATHS.state_dir)];
         if let Some(count) = workload.executors {
@@ -95,6 +100,7 @@ impl Site {
         } else {
             properties.push("spark.sql.shuffle.partitions=4".to_owned());
         }
+
         variables.push(variable("SPARK_SUBMIT_OPTS", format!("-D{}", properties.join(" -D"))));
         let heap_mib = if workload.executors.is_none() { workload.driver_heap_mib() } else { None };
         variables.extend(heap_mib.map(|mib| variable("SPARK_DRIVER_MEMORY", format!("{mib}m"))));

@@ -63,6 +63,7 @@ impl CapturedLayout {
         if self.key.is_empty() {
             return None;
         }
+
         let mut values = self.selector.empty_slots();
         self.selector.extract(record, &mut values).ok()?;
 
@@ -73,6 +74,7 @@ impl CapturedLayout {
                 key.extend_from_slice(part.as_bytes());
             }
         }
+
         key.push(b'}');
         Some(key)
     }

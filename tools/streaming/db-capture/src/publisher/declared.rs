@@ -96,6 +96,7 @@ impl DeclaredLayout {
                 return Ok(Some(Reject { field: invalid.field, error, ..reject }));
             }
         }
+
         Ok(None)
     }
 

@@ -39,6 +39,7 @@ impl Run<'_> {
             let Problem { message, fix, .. } = entry;
             cli::warn_with_hint(message, fix.as_deref().unwrap_or_default());
         }
+
         self.state.hidden.clone_from(&selection.hidden);
         self.selection = selection;
     }
@@ -83,6 +84,7 @@ impl Run<'_> {
             | Phase::Stopped { .. }
             | Phase::Dropped { .. } => {}
         }
+
         Ok(())
     }
 
@@ -103,6 +105,7 @@ impl Run<'_> {
 
         let Table { state, settings, .. } = &self.tables[name];
         let is_followed = state.phase.bookmark().is_some();
+
         // A table that the log cannot follow has a note that says why.
         let has_new_mode =
             if self.source.log.is_some() { !is_followed && state.notes.is_empty() } else { is_followed };
@@ -118,6 +121,7 @@ impl Run<'_> {
         let Some(position) = self.state.positions.get(&state.topic) else {
             return self.require_snapshot(name, "the position in its topic is lost");
         };
+
         // A request is also the way on for a source whose next change cannot be published.
         if self.one_table.is_some() && self.request(name) != state.request {
             return self.require_snapshot(name, "on request");
@@ -176,6 +180,7 @@ impl Run<'_> {
                 .hint("divide them among several captures")
                 .into());
         }
+
         self.publish_changes()?;
         self.apply_decisions()?;
 
@@ -189,6 +194,7 @@ impl Run<'_> {
                 state.is_left_over = false;
             }
         }
+
         if self.tables.values().all(|table| table.state.is_left_over) {
             return Err(Error::invalid(&self.source.context, "`tables` selects no table")
                 .hint("db-extract --describe tables lists them")
@@ -229,6 +235,7 @@ impl Run<'_> {
                 self.tables.insert(name, table);
             }
         }
+
         Ok(())
     }
 
@@ -257,6 +264,7 @@ impl Run<'_> {
         {
             cli::warn(format!("{name} stays in the publication: {error}"));
         }
+
         self.state.positions.remove(&topic);
 
         let is_deselected = decision.is_some() || !self.job.capture.may_include(name);

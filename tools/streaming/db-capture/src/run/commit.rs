@@ -27,10 +27,12 @@ impl Run<'_> {
         if !is_report_due && !is_busy && !self.broker.has_uncommitted() {
             return Ok(());
         }
+
         self.state.heartbeat = heartbeat;
         if let Some(log) = &self.source.log {
             self.state.log = Some(log.position());
         }
+
         self.save_source()?;
 
         if let Some(log) = &mut self.source.log {
@@ -42,6 +44,7 @@ impl Run<'_> {
                 self.save_source()?;
             }
         }
+
         if is_report_due {
             self.write_metrics(is_finished)?;
         }
@@ -79,6 +82,7 @@ impl Run<'_> {
                 self.state.positions.insert(publisher.topic().to_owned(), position);
             }
         }
+
         Ok(())
     }
 

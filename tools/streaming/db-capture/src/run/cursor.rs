@@ -128,6 +128,7 @@ impl Run<'_> {
         })?;
         let columns = reader.columns();
         ColumnTrace::check(self.rules(name), &reader.typed_columns(), &self.tables[name].state.columns)?;
+
         self.approve_columns(name, &reader.typed_columns())?;
         check_cursor_is_public(source, &reader.typed_columns())?;
         self.check_readers(source, &reader.typed_columns())?;
@@ -138,6 +139,7 @@ impl Run<'_> {
         let publisher = self.new_publisher(name, &source.to, &columns, next)?;
         let table = self.table(name);
         table.state.columns = columns.clone();
+
         let publisher = table.publisher.insert(publisher);
         if starts_over {
             self.start_over(source)?;
@@ -184,6 +186,7 @@ impl Run<'_> {
         if source.never_edited || keeps_rows_together || !graph.has_copies(source) {
             return Ok(());
         }
+
         Err(Error::invalid(context, format!("an edit can move a row to another partition of {}", source.to))
             .hint("give the topic the key of the table, or one partition"))
     }
@@ -205,6 +208,7 @@ impl Run<'_> {
         cli::info(format!("copying {name}: {reason}"));
         table.state.rejected = 0;
         table.state.settings.clone_from(&table.settings);
+
         if has_messages && has_marks {
             publisher.start_snapshot(id);
             let partial = PartialSnapshot { id, request, ..PartialSnapshot::default() };
@@ -214,6 +218,7 @@ impl Run<'_> {
             table.state.request = request;
             table.state.phase = Phase::Polling { problem: None };
         }
+
         table.publisher = Some(publisher);
         Ok(())
     }
@@ -243,6 +248,7 @@ impl Run<'_> {
     fn end_read(&mut self, source: &Source, read: Read) -> cli::Result<Cursor> {
         let name = &source.table;
         let mut problem = find_unread_rows(&read);
+
         // An open transaction may have held back all rows, and then the snapshot is not that of an empty table.
         let has_read_table = read.reader.obstacle().is_none() || self.checkpoint()?.position.is_some();
         let needs_comparison = !read.starts_over && self.needs_comparison(source);
@@ -283,6 +289,7 @@ impl Run<'_> {
                 problem.fix.as_deref().unwrap_or_default(),
             );
         }
+
         *phase = Phase::Polling { problem };
         Ok(Cursor::Idle(Instant::now()))
     }
@@ -306,6 +313,7 @@ impl Run<'_> {
         if state.phase.problem().is_some_and(|problem| problem.message == changed_rows.message) {
             return Ok(Comparison::Failed(changed_rows));
         }
+
         if state.next_comparison_ms.is_some_and(|time| now_ms() < time) {
             return Ok(Comparison::Equal);
         }
@@ -314,10 +322,12 @@ impl Run<'_> {
         let has_changed =
             self.source.has_changed_rows(&options, &mut checkpoint).context(&self.source.context)?;
         let mut pause = started_at.elapsed() * COMPARISON_PAUSE_FACTOR;
+
         // A scheduled run always compares a table that takes no time to read.
         if self.job.is_bounded && started_at.elapsed() < Duration::from_secs(1) {
             pause = Duration::ZERO;
         }
+
         self.table(name).state.next_comparison_ms =
             Some(now_ms() + u64::try_from(pause.as_millis()).unwrap_or_default());
         *self.checkpoint()? = checkpoint;

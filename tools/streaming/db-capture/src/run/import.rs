@@ -88,6 +88,7 @@ impl<'a> Run<'a> {
             let cleaned = self.apply_rules(name, lines, &columns)?;
             self.send(name, cleaned)?;
         }
+
         Ok(())
     }
 }

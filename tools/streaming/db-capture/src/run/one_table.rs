@@ -66,6 +66,7 @@ impl Run<'_> {
         let state_file = self.import_state_file(source)?;
         self.check_description(source)?;
         self.adopt_log_position(source)?;
+
         // Only a snapshot's first message has the number 0.
         let snapshot = self.tables[name].state.snapshot;
         self.state.positions.entry(source.to.clone()).or_insert(Position { snapshot, number: 0 });
@@ -80,6 +81,7 @@ impl Run<'_> {
         if let Some(state_file) = state_file {
             state_file.retire()?;
         }
+
         Ok(())
     }
 
@@ -200,6 +202,7 @@ impl Run<'_> {
         if source.accept_gaps || !columns.is_former_key(&topic.key) {
             return Ok(());
         }
+
         let reason = format!(
             "schema_changed: ({}) is no longer the key of the source, so its copies would lose rows",
             topic.key.join(", ")
@@ -231,6 +234,7 @@ impl Run<'_> {
                 self.broker.put(&Entry::Overlap(number, rows.unwrap_or_default().to_vec()))?;
             }
         }
+
         let without_overlap = Checkpoint { seen: Vec::new(), ..checkpoint.clone() };
         self.broker.put(&Entry::Checkpoint(Box::new(without_overlap), new_parts.len()))?;
 

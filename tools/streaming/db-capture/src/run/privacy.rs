@@ -58,6 +58,7 @@ impl Run<'_> {
         if waiting.is_some() {
             self.broker.put(&Entry::Waiting(name.to_owned(), None))?;
         }
+
         let approved =
             if self.guards_columns(name) { columns.names().cloned().collect() } else { Vec::new() };
         self.table(name).state.approved_columns = approved;

@@ -78,6 +78,7 @@ impl Run<'_> {
         for (name, table) in self.followed.iter_mut().filter(|(_, table)| !table.lines.is_empty()) {
             batches.push((name.clone(), std::mem::take(&mut table.lines), table.bookmark.columns.clone()));
         }
+
         for (name, lines, columns) in batches {
             let Some(table) = self.tables.get_mut(&name) else { continue };
             let lines = match &mut table.snapshot {
@@ -133,6 +134,7 @@ impl Run<'_> {
         if self.tables[name].state.columns != *columns {
             self.take_new_columns(name, columns)?;
         }
+
         let mut cleaned = self.apply_rules(name, lines, columns)?;
 
         if let Some(Table { snapshot: Some(snapshot), .. }) = self.tables.get_mut(name)
@@ -149,6 +151,7 @@ impl Run<'_> {
         if let Some(change) = self.unaccepted_change(earlier, columns) {
             return Err(Error::invalid(format!("following {name}"), change).hint(self.schema_hint(name)));
         }
+
         ColumnTrace::check(rules, columns, earlier)?;
         self.approve_columns(name, columns)?;
 

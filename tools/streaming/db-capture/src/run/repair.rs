@@ -57,6 +57,7 @@ impl Run<'_> {
                 None
             }
         });
+
         let Some((sink, name, suspects)) = waiting else { return Ok(false) };
         let wrong = match self.find_wrong_keys(&name, &suspects) {
             Err(Failure::Other(error)) if !self.stop.is_requested() => {
@@ -65,10 +66,12 @@ impl Run<'_> {
             }
             result => result?,
         };
+
         let verdicts = &mut self.tables.entry(name.clone()).or_default().state.verdicts;
         let verdict = verdicts.entry(sink.clone()).or_default();
         *verdict =
             Verdict { id: suspects.id, is_void: wrong.is_none(), difference: verdict.difference.take() };
+
         let Some((keys, truncate)) = wrong.filter(|(keys, _)| !keys.is_empty()) else { return Ok(true) };
         let description = describe(&keys, suspects.has_more);
         cli::warn(format!("the copy of {name} in {sink} is wrong, and is repaired: {description}"));
@@ -77,6 +80,7 @@ impl Run<'_> {
             self.require_snapshot(&name, "too many rows of a copy are wrong")?;
             return Ok(true);
         }
+
         // A record that belongs to no transaction has the same `src` as the truncate record.
         let (_, source) = truncate.split_once(r#""after":null"#).unwrap_or_default();
         let to_record = |(key, versions): (String, Versions)| match versions.table {
@@ -106,12 +110,14 @@ impl Run<'_> {
             .iter()
             .map(|(key, copy)| (key.clone(), Versions { copy: *copy, table: None }))
             .collect();
+
         let Some(offset) = self.drop_changed_keys(name, &columns, suspects.offset, &mut keys)? else {
             return Ok(None);
         };
         if keys.is_empty() {
             return Ok(Some((keys, String::new())));
         }
+
         let options =
             ReadOptions { range: suspects.range.clone(), ..self.source.read_options(name, &rules.columns) };
         let rows = self.source.read_range(options).context(CONTEXT)?;
@@ -121,6 +127,7 @@ impl Run<'_> {
         if !self.unapproved_columns(name, &rows.columns).is_empty() {
             return Ok(None);
         }
+
         let digester = Digester::new(&columns);
         let mut cleaner = self.job.cleaner(rules, &rows.columns)?;
         let mut has_more = true;
@@ -141,6 +148,7 @@ impl Run<'_> {
                     None => {}
                 }
             }
+
             // The other tables go on.
             if committed_at.elapsed() >= MAX_ROUND {
                 self.read_log(Goal::Arrived)?;
@@ -148,6 +156,7 @@ impl Run<'_> {
                 committed_at = Instant::now();
             }
         }
+
         keys.retain(|_, versions| versions.copy.is_some() || versions.table.is_some());
         let is_known = self.drop_changed_keys(name, &columns, offset, &mut keys)?.is_some();
         if !is_known {

@@ -34,6 +34,7 @@ impl Run<'_> {
             } else {
                 return Ok(has_worked);
             }
+
             has_worked = true;
 
             let snapshot = self.copying.as_ref().and_then(|name| self.tables.get(name)?.snapshot.as_ref());
@@ -43,6 +44,7 @@ impl Run<'_> {
                 break;
             }
         }
+
         Ok(true)
     }
 

@@ -99,6 +99,7 @@ impl Run<'_> {
             if self.source.log.is_none() {
                 return Ok(false);
             }
+
             let held_topic = self.job.held_topic();
             match HeldChanges::restore(
                 self.broker,
@@ -110,6 +111,7 @@ impl Run<'_> {
                 Some(restored) => held = restored,
                 None => return Ok(false),
             }
+
             chunks = Some(Chunks::new(&state.columns.key, range));
             self.follow(name, bookmark);
         }
@@ -139,6 +141,7 @@ impl Run<'_> {
         if self.stop.is_requested() || error.status() != 3 {
             return self.fail_table(name, error);
         }
+
         cli::warn(format!("{name}: {error}; it continues later"));
         self.postpone(name, waited);
 
@@ -149,6 +152,7 @@ impl Run<'_> {
         if let Some(snapshot) = &mut table.snapshot {
             snapshot.stage = Stage::Paused;
         }
+
         self.copying = None;
         Ok(())
     }
@@ -231,6 +235,7 @@ impl Run<'_> {
             let to_json = |scalar| serde_json::to_value(scalar).unwrap_or_default();
             snapshot.progress.after = Some(position.iter().map(to_json).collect());
         }
+
         // This progress is kept, so an earlier attempt's problem is over.
         if let Phase::Copying { problem, .. } = &mut state.phase
             && (snapshot.chunks.is_some() || can_continue_after_row)
@@ -273,6 +278,7 @@ impl Run<'_> {
         for Problem { message, fix, .. } in progress.notes.iter().filter(|note| !state.notes.contains(note)) {
             cli::warn_with_hint(format!("{name}: {message}"), fix.as_deref().unwrap_or_default());
         }
+
         state.snapshot = progress.id;
         state.request = progress.request;
         state.settings = progress.settings;

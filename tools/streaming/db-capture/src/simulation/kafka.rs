@@ -143,6 +143,7 @@ impl Broker for Session<'_> {
                 Write::Entry(entry) => cluster.store(&entry),
             }
         }
+
         drop(cluster);
 
         // The process may die before it learns that its commit has succeeded.

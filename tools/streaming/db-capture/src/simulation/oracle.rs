@@ -59,6 +59,7 @@ fn read_partition(messages: &[Message]) -> (Option<u64>, Rows) {
                     .is_some();
             assert_eq!(had_row, op == "u" || op == "d", "`{op}` of row {id} at {}", message.position);
         }
+
         if is_end {
             assert!(is_in_snapshot && Some(snapshot) == last_snapshot, "{} has no start", message.position);
             is_in_snapshot = false;

@@ -23,6 +23,7 @@ impl Relay<'_, '_> {
             self.assignment = Assignment::Rebalancing;
             self.warn_if_offsets_expired(ids)?;
         }
+
         let (mut offsets, recreated_ids) = self.start_offsets(ids)?;
         if !recreated_ids.is_empty() {
             self.report_recreated(&recreated_ids)?;
@@ -30,6 +31,7 @@ impl Relay<'_, '_> {
         if self.job.group.is_none() {
             offsets.extend(self.assigned_partitions().map(Partition::position));
         }
+
         partition::add_missing_partitions(&mut self.partitions, ids);
         // A start at the latest offset is committed at once, or the next run would skip the messages that
         // arrive in between. Every run writes its state file, even if no message arrives.
@@ -45,9 +47,11 @@ impl Relay<'_, '_> {
                 offsets.remove(&partition.id);
             }
         }
+
         if self.job.group.is_some() && self.partitions.iter().any(Partition::needs_commit) {
             self.commit_timer = CommitTimer::DueNow;
         }
+
         self.assignment = Assignment::Active;
         self.last_activity_at = Instant::now();
         self.consumer.assign(&offsets).map_err(map_kafka_error(&self.context))
@@ -95,6 +99,7 @@ impl Relay<'_, '_> {
         {
             return Ok(());
         }
+
         let target_ids =
             self.cluster.wait_for_topic(to).map_err(map_kafka_error(&self.context))?.topic_partitions();
         if self
@@ -112,6 +117,7 @@ impl Relay<'_, '_> {
                 "if the group is not new, Kafka has deleted its offsets (offsets.retention.minutes), and messages will be duplicated",
             );
         }
+
         Ok(())
     }
 
@@ -148,10 +154,12 @@ impl Relay<'_, '_> {
         } else if let Some(State { checkpoint, .. }) = &self.output.state {
             let end_offsets = self.cluster.end_offsets(ids).map_err(map_kafka_error(&self.context))?;
             let stored = |id: &kafka::TopicPartition| checkpoint.next.get(&id.to_string()).copied();
+
             // Without IDs, a partition that ends before its stored offset gives a recreated topic away.
             let is_shorter = |(id, end): (_, &i64)| stored(id).is_some_and(|next| next > *end);
             let is_recreated = self.identity.differs_from(&checkpoint.topic)
                 || checkpoint.topic.topic_id.is_none() && end_offsets.iter().any(is_shorter);
+
             for (id, end) in end_offsets {
                 match stored(&id) {
                     _ if is_recreated => recreated_ids.push(id),
@@ -161,6 +169,7 @@ impl Relay<'_, '_> {
                 }
             }
         }
+
         Ok((offsets, recreated_ids))
     }
 
@@ -174,6 +183,7 @@ impl Relay<'_, '_> {
         );
         let prints_offsets = self.target.is_none() && self.job.format != LineFormat::Raw;
         let message = format!("{}: {reason}; starting over", self.context);
+
         match (prints_offsets, self.output.into_spool.is_some()) {
             (true, true) => {
                 let hint = "the commands of --into would take its offsets for known ones; give them a new lake or table, and remove the --state";
@@ -184,6 +194,7 @@ impl Relay<'_, '_> {
             }
             (false, _) => cli::warn(message),
         }
+
         Ok(())
     }
 
@@ -196,9 +207,11 @@ impl Relay<'_, '_> {
     ) -> Result<(Offsets, Vec<kafka::TopicPartition>)> {
         let with_context = || map_kafka_error(&self.context);
         let (mut offsets, recreated_ids) = self.stored_offsets(ids)?;
+
         // All messages of a recreated topic are newer than those that were read.
         offsets.extend(self.cluster.start_offsets(&recreated_ids).map_err(with_context())?);
         let without_offset = ids.iter().filter(|id| !offsets.contains_key(id)).cloned();
+
         // A partition that was added during the run holds only messages newer than the latest offsets at the
         // start, so it is read from its first message.
         let is_added = |id: &kafka::TopicPartition| {

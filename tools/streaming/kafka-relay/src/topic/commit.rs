@@ -46,6 +46,7 @@ impl Relay<'_, '_> {
         if !self.partitions.iter().any(Partition::needs_commit) {
             return self.output.flush();
         }
+
         self.rejects.flush()?;
         let metadata = self.identity.to_metadata();
         let offsets = self
@@ -59,6 +60,7 @@ impl Relay<'_, '_> {
                 )
             })
             .collect();
+
         let commit_result = match &mut self.target {
             Some(target) if self.job.txn_id.is_some() => {
                 let group = self.consumer.group_metadata().map_err(map_kafka_error(&self.context))?;
@@ -72,6 +74,7 @@ impl Relay<'_, '_> {
                 self.commit_group_offsets(&offsets)
             }
         };
+
         match commit_result {
             Err(kafka::Error::Rebalanced) if self.job.txn_id.is_some() => return self.abort_pending(),
             Err(kafka::Error::CoordinatorLost) => return self.restart_producer(),
@@ -83,6 +86,7 @@ impl Relay<'_, '_> {
                 )(error));
             }
         }
+
         if self.job.group.is_none() {
             self.output
                 .save_offsets(self.partitions.iter().map(Partition::position).collect(), &self.identity)?;
@@ -92,6 +96,7 @@ impl Relay<'_, '_> {
         {
             cli::warn(format!("publishing the progress: {error}"));
         }
+
         self.record_commit();
         Ok(())
     }
@@ -112,9 +117,11 @@ impl Relay<'_, '_> {
         let PendingCounts { read_count, rejected_count, .. } = std::mem::take(&mut self.pending_counts);
         self.progress.read_count += read_count;
         self.progress.rejected_count += rejected_count;
+
         let added_count = self.target.as_mut().map_or(0, Target::take_added_count);
         self.progress.added_count += added_count;
         self.progress.written_count += read_count + added_count - rejected_count;
+
         for partition in &mut self.partitions {
             if let Some(range) = partition.mark_committed() {
                 let empty_range = kafka::OffsetRange { count: 0, ..range };

@@ -53,6 +53,7 @@ impl Relay<'_, '_> {
                     else {
                         continue;
                     };
+
                     let offset = message.offset();
                     if !partition.accepts(offset) {
                         partition.skip_to_end();
@@ -64,6 +65,7 @@ impl Relay<'_, '_> {
                         has_messages = true;
                         continue;
                     }
+
                     let invalid_message = match self.codec.decode(&message)? {
                         Ok(decoded) => forward_message(
                             &message,
@@ -76,6 +78,7 @@ impl Relay<'_, '_> {
                         )?,
                         Err(reason) => Some(reason),
                     };
+
                     if let Some(reason) = invalid_message {
                         let original = Decoded { key: message.key(), value: message.value() };
                         encode_json(&message, original, &mut self.writer, &mut self.json_line);
@@ -86,11 +89,13 @@ impl Relay<'_, '_> {
                             row_bytes: self.json_line.len() as u64,
                             message: Some(&message),
                         };
+
                         let context =
                             format!("{}/{} offset {offset}, message", self.context, partition.id.partition);
                         self.rejects.write(&context, &rejection, self.target.as_ref())?;
                         self.pending_counts.rejected_count += 1;
                     }
+
                     self.pending_counts.read_count += 1;
                     partition.record_message(offset);
                     has_messages = true;
@@ -100,6 +105,7 @@ impl Relay<'_, '_> {
                 Event::Assigned(ids) => Polled::Assigned(ids),
                 Event::Revoked(_) => Polled::Revoked,
             };
+
             match poll_outcome {
                 Polled::Message { value_bytes } => {
                     if self.rate_limiter.record(value_bytes) || self.is_batch_full() {
@@ -116,6 +122,7 @@ impl Relay<'_, '_> {
                 Polled::Revoked => return self.revoke().map(|()| true),
             }
         }
+
         Ok(true)
     }
 }
@@ -140,6 +147,7 @@ fn forward_message(
             headers: message.headers().map(|(name, value)| (name.into(), value.map(Into::into))).collect(),
         });
     }
+
     if format == LineFormat::Raw {
         match format::raw_line(content.value) {
             Err(reason) => return Ok(Some(reason)),

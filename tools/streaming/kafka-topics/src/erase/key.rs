@@ -74,6 +74,7 @@ impl RowKey {
             })
             .invalid("applying the rules to the key")?;
         }
+
         Ok(Some(key))
     }
 
@@ -97,6 +98,7 @@ impl RowKey {
                 .flatten()
                 .any(|row| self.is_of_row(row.as_bytes()));
         }
+
         let is_wrapped = value.starts_with(br#"{"record":"reject""#) || value.starts_with(br#"{"version":"#);
         if is_wrapped && serde_json::from_slice(value).is_ok_and(|record| self.is_wrapped_in(&record)) {
             return true;

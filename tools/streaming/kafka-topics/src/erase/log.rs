@@ -103,8 +103,10 @@ impl<'a> Logs<'a> {
             if next_offset >= ends[&partition] {
                 unread.remove(&partition);
             }
+
             received_at = Instant::now();
         }
+
         Ok(())
     }
 
@@ -138,6 +140,7 @@ impl<'a> Logs<'a> {
                 return Ok(true);
             }
         }
+
         Ok(false)
     }
 
@@ -173,6 +176,7 @@ impl<'a> Logs<'a> {
         for topic in topics.clone() {
             self.alter(topic, &[(SEGMENT_AGE.to_owned(), Some(ROLL_AGE_MS.to_owned()))].into())?;
         }
+
         let context = "starting new segments";
         let id = format!("{}.erase", self.reconciler.pipeline.name);
         let producer = Producer::open(&self.reconciler.connection, Partitioner::Murmur2, Some(&id), 1 << 20)
@@ -196,6 +200,7 @@ impl<'a> Logs<'a> {
             }
             cuts.insert(topic.clone(), ends);
         }
+
         producer.flush().context(context)?;
         producer.abort().context(context)?;
         Ok(cuts)
@@ -215,6 +220,7 @@ impl<'a> Logs<'a> {
         let _inhibitor = ShutdownInhibitor::acquire();
         self.alter(topic, &deletable.map(|(name, value)| (name.to_owned(), Some(value.to_owned()))).into())?;
         std::thread::sleep(ROLL_DELAY);
+
         let deleted = self.admin.delete_records(cut).context(context);
         self.alter(topic, &original)?;
         deleted
@@ -227,6 +233,7 @@ impl<'a> Logs<'a> {
                 "they go when the brokers compact the topic, if a later message has replaced them".to_owned()
             );
         }
+
         let retention_ms: i64 = self.setting(topic, "retention.ms")?.parse().unwrap_or(-1);
         if retention_ms < 0 {
             return Ok("the topic keeps them for ever".to_owned());

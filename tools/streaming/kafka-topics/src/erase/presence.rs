@@ -44,6 +44,7 @@ impl Lane {
                 ),
                 None => (key.is_of_row(value), false),
             };
+
             if is_written {
                 self.presence = Presence::Present;
                 self.snapshot = self.snapshot.map(|(start, _)| (start, true));

@@ -48,6 +48,7 @@ pub(super) fn find<'a>(
     for capture in pipeline.all_captures().into_iter().filter(|capture| is_selected(&capture.name)) {
         scopes.extend(Scope::of_capture(pipeline, capture, document, row, connection)?);
     }
+
     for source in
         pipeline.nifi_sources().filter(|source| is_selected(&source.name) && source.table == row.table)
     {
@@ -95,6 +96,7 @@ fn source_obstacle(pipeline: &Pipeline, source: &Source) -> Option<String> {
             source.to
         ));
     }
+
     None
 }
 
@@ -118,11 +120,13 @@ impl<'a> Scope<'a> {
                 "exclude it in `tables`; kafka-topics plan then names the command that removes all of it",
             ));
         }
+
         // The request for a snapshot would also approve new columns.
         if let Some(problem) = table.phase.problem().or(state.lasting_failure(&capture.name)) {
             return Err(Error::invalid(context, format!("the table is stopped: {}", problem.message))
                 .hint("kafka-lag names the remedy"));
         }
+
         let is_given = |name: &String| row.key.iter().any(|column| column.name == *name);
         let unknown = row.key.iter().find(|column| table.columns.type_of(&column.name).is_none());
         if unknown.is_some() || !table.columns.key.iter().all(is_given) {
@@ -140,6 +144,7 @@ impl<'a> Scope<'a> {
         if source.is_none() {
             document.locate_secrets(&mut rules);
         }
+
         let mut place = first_place(pipeline, &table.topic, RowKey::new(&row.key).after(&rules.clean)?);
         let copies =
             pipeline.steps().into_iter().filter(|step| copies_capture(pipeline, step, &capture.name));
@@ -174,6 +179,7 @@ impl<'a> Scope<'a> {
             }) {
                 continue;
             }
+
             if pipeline.graph().reads_tables(query) {
                 pending.push(Place {
                     query: Some(query),
@@ -193,6 +199,7 @@ impl<'a> Scope<'a> {
             scope.places.retain(|known| known.topic != place.topic);
             scope.places.push(place);
         }
+
         scope.places.sort_by_key(|place| place.depth);
         Ok(scope)
     }
@@ -234,6 +241,7 @@ impl<'a> Scope<'a> {
                 _ => {}
             }
         }
+
         Ok(places)
     }
 

@@ -33,6 +33,7 @@ impl Stores<'_> {
         if let Sink::Nosql(store) = sink {
             return self.search_key_values(store, place, &target);
         }
+
         let Some(store) = Store::open(sink, self.access.stop, |lake| self.access.open_step(lake))? else {
             return Ok(vec![ERASED.unknown(
                 &target,
@@ -105,10 +106,12 @@ impl Stores<'_> {
         let Some(mut table) = copies::lake_table(catalog, &place.topic)? else {
             return Err(Error::unavailable(context, "the table was dropped meanwhile"));
         };
+
         let is_replaced = self.replaced_after_ms.is_some() && self.is_replaced_by_snapshot(lake, place);
         if !is_replaced {
             table.compact(lake.roll.size.bytes, || self.access.stop.is_requested()).context(&context)?;
         }
+
         let started_at_ms = capture_stream::now_ms().cast_signed();
         let replaced_after_ms = if is_replaced { self.replaced_after_ms.map(u64::cast_signed) } else { None };
         table.erase_history(replaced_after_ms).context(&context)?;
@@ -133,6 +136,7 @@ impl Stores<'_> {
             Some(key) => table.find_in_files(|row| key.is_of_row(row)).context(context)?,
             None => Vec::new(),
         };
+
         Ok(match files.first() {
             Some(file) => {
                 ERASED.finding(target, Status::Fail).with_current(format!("{file} has the key; {STAYS}"))

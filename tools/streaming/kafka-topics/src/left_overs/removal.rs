@@ -136,11 +136,13 @@ impl Remover<'_> {
             if !matches!(&login.url, Url::Postgres(server) if server.database == name) {
                 continue;
             }
+
             let session = login.session()?;
             let system_query = format!(
                 "SELECT 1 FROM pg_control_system() WHERE system_identifier::text = {}",
                 quote_literal(system)
             );
+
             // A user who may not read the identifier has stored none.
             if !system.is_empty() && session.query(&system_query).context(&context)?.is_empty() {
                 continue;
@@ -160,6 +162,7 @@ impl Remover<'_> {
             }
             return Ok(());
         }
+
         Err(Error::invalid(context, format!("no URL leads to its database {name}"))
             .hint("add that to `databases` again"))
     }
@@ -190,6 +193,7 @@ impl Remover<'_> {
         {
             return directory.map_or(Ok(()), std::fs::remove_dir_all).context(context);
         }
+
         cli::warn_with_hint(
             format!("the checkpoint of {step} is not on this machine, and is no longer recorded"),
             "delete the step's volume, or its folder in the state directory",

@@ -52,9 +52,11 @@ impl Declaration {
             }
             types.declare(name, column_type);
         }
+
         for (name, declared) in columns.logical_types.iter() {
             types.declare_logical(name, declared);
         }
+
         let column = |name: &String| Column {
             name: name.clone(),
             data_type: types.get(name).unwrap_or(ColumnType::Json),
@@ -147,6 +149,7 @@ impl CopyWriter {
         let Err(error) = attempt(table, row.as_bytes())? else { return Ok(Ok(row.into())) };
         let schema = table.schema().clone();
         let widen = |field: &[u8]| table.widen_for(field, types).map(|widened| widened == Ok(true));
+
         Ok(match self.fitter.fit(&self.name, row.as_bytes(), (&schema, types, &self.key), true, widen)? {
             Some(fitted) => {
                 attempt(table, &fitted)?.map(|()| String::from_utf8_lossy(&fitted).into_owned().into())
@@ -173,6 +176,7 @@ impl CopyWriter {
         };
         let base_keys: Vec<_> = changes.iter().filter_map(base_key).collect();
         self.table.fetch(&base_keys, |_| false)?;
+
         let mut rejected = Vec::new();
         for (index, change) in changes.iter().enumerate() {
             match change {
@@ -184,6 +188,7 @@ impl CopyWriter {
                 }
             }
         }
+
         Ok(rejected)
     }
 
@@ -206,6 +211,7 @@ impl CopyWriter {
             (Ok(new), Ok(old_key)) => (new, old_key),
             (Err(error), _) | (_, Err(error)) => return Ok(Err(error)),
         };
+
         if !unchanged.is_empty()
             && !self
                 .table
@@ -218,10 +224,12 @@ impl CopyWriter {
                 reason: "the update omits long values, and their row is missing".to_owned(),
             }));
         }
+
         let mut writes = Vec::new();
         if new.as_ref().is_none_or(|(key, _)| *key != old_key) {
             writes.push(KeyWrite { key: old_key.clone(), version: None, row: None, base: None });
         }
+
         writes.extend(new.map(|(key, row)| KeyWrite {
             key,
             version: None,

@@ -73,6 +73,7 @@ impl Continuity {
         {
             return Ok(());
         }
+
         let is_message = matches!(row.identity, RowIdentity::Message(_));
         match (lost, BatchId::current()?) {
             (Some(lost), _) if is_message && row.offset >= lost.to => {

@@ -42,6 +42,7 @@ pub(super) fn infer(
             _ => {}
         }
     }
+
     let mut source_types = with_record_types(source_types, &decoder);
     let mut sampler = SchemaSampler::with_source_types(source_types.clone()).partitioned_by(partitioning);
     for row in &rows {
@@ -51,6 +52,7 @@ pub(super) fn infer(
     if sampler.is_empty() {
         return Ok(Inferred { schema: None, source_types });
     }
+
     let schema = sampler.provisional_schema()?;
     // A column's type cannot change cheaply, so one without values and a declared type is added later.
     let mut columns = schema.columns().to_vec();

@@ -71,6 +71,7 @@ impl KeyMoves {
         if let Some((partition, _)) = heads().find(|(_, head)| !head.is_copy) {
             return self.pop(&partition.clone()).map(Release::Row);
         }
+
         for (partition, queue) in &self.queues {
             let is_twin =
                 |other: &Waiting| other.is_copy && other.row.as_row().value == queue[0].row.as_row().value;
@@ -83,6 +84,7 @@ impl KeyMoves {
                 return Some(Release::Pair(Box::new([first, self.pop(&twin_partition)?])));
             }
         }
+
         let (partition, oldest) = heads().min_by_key(|(_, head)| head.since)?;
         if is_at_end || self.bytes > MAX_WAITING_BYTES || oldest.since.elapsed() > MAX_WAIT {
             return self.pop(&partition.clone()).map(Release::Unpaired);
@@ -123,6 +125,7 @@ mod tests {
         if !moves.hold(partition, &row) {
             return vec![number];
         }
+
         let number_of = |release| match release {
             Release::Row(row) | Release::Unpaired(row) => row.as_row().number,
             Release::Pair(rows) => rows[0].as_row().number,
@@ -141,6 +144,7 @@ mod tests {
             ("a", 1, false),
             ("a", 2, true),
         ];
+
         let written: Vec<_> = arrivals
             .into_iter()
             .flat_map(|(partition, number, is_copy)| offer(&mut moves, partition, number, is_copy))

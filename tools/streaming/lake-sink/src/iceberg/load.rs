@@ -170,6 +170,7 @@ impl<'a> Loader<'a> {
                 state.committed.keys().filter(|input| input.parse::<u32>().is_ok()).count();
             state.writer = Some(self.open_writer(&state, table, &state.plan.key)?);
         }
+
         self.topics.push(state);
         Ok(self.topics.len() - 1)
     }
@@ -193,6 +194,7 @@ impl<'a> Loader<'a> {
             }
             state.pending.insert(partition.to_owned(), offsets);
         }
+
         let Some(offsets) = state.pending.get_mut(partition) else { return Ok(false) };
         if row.offset < offsets.from {
             return Ok(false);
@@ -201,6 +203,7 @@ impl<'a> Loader<'a> {
             row.require_held(&offsets.identity, &state.name, partition)?;
             return Ok(false);
         }
+
         offsets.to = row.offset + 1;
         offsets.identity.observe(row.identity, is_first);
         Ok(true)
@@ -234,6 +237,7 @@ impl<'a> Loader<'a> {
             state.partition_count =
                 state.partition_count.max(partition.parse().map_or(1, |number: usize| number + 1));
         }
+
         let has_partitions =
             matches!(row.identity, RowIdentity::Message(_)) || matches!(state.phase, Phase::Conversion(_));
         let policy = RowPolicy {
@@ -247,6 +251,7 @@ impl<'a> Loader<'a> {
             is_partitioned: has_partitions && state.partition_count > 1,
             is_snapshot: matches!(state.phase, Phase::Snapshot),
         };
+
         let Some(writer) = &mut state.writer else {
             return Err(Error::unavailable(self.context(topic), "an earlier write has failed"));
         };
@@ -312,6 +317,7 @@ impl<'a> Loader<'a> {
                     (row, None)
                 }
             };
+
             let partition = &first.partition;
             let row = first.as_row();
             let settled =
@@ -329,9 +335,11 @@ impl<'a> Loader<'a> {
                         })
                     }
                 });
+
             // The rows behind a bad one must not be committed.
             settled.inspect_err(|_| self.topics[index].key_moves = KeyMoves::default())?;
         }
+
         Ok(())
     }
 
@@ -354,9 +362,11 @@ impl<'a> Loader<'a> {
                 return Err(Error::invalid(row.location(topic, partition), reason).hint(hint));
             }
         };
+
         self.advance(index, partition, row)?;
         let state = &mut self.topics[index];
         *if is_skipped { &mut state.skipped_rows } else { &mut state.pending_rows } += 1;
+
         let is_full = state.writer.as_ref().is_some_and(TopicWriter::is_full);
         if may_commit && is_full && self.run.batch.is_none() {
             self.commit(index, CommitTrigger::Early)
@@ -372,6 +382,7 @@ impl<'a> Loader<'a> {
         let state = &mut self.topics[index];
         let Some(writer) = &mut state.writer else { return Ok(false) };
         self.run.has_decoded_rows |= writer.has_unwrapped_rows;
+
         let has_waiting = writer.merge(is_last).context(context);
         for (line, error) in std::mem::take(&mut writer.target.rejected) {
             let origin = RowOrigin::Line { bytes: &line.text, name: &self.input_name };
@@ -382,9 +393,11 @@ impl<'a> Loader<'a> {
                 identity: RowIdentity::Line(None),
                 value: &line.text,
             };
+
             if error.field.is_none() {
                 return Err(Error::invalid(row.location(&topic, ""), error.message).hint(NEW_TABLE_HINT));
             }
+
             state.pending_rows = state.pending_rows.saturating_sub(1);
             // The row of such a change is in the gap.
             if error.rule == Some("unchanged")
@@ -398,9 +411,11 @@ impl<'a> Loader<'a> {
                 self.run.counts.rejected_rows += 1;
                 continue;
             }
+
             self.run.reject(&topic, "", &row, 0, InvalidRow { field: error.field, reason: error.message })?;
             state.rejected_rows += 1;
         }
+
         has_waiting
     }
 
@@ -416,12 +431,14 @@ impl<'a> Loader<'a> {
             self.topics[index].postponements += 1;
             return Ok(());
         }
+
         self.topics[index].postponements = 0;
 
         let state = &mut self.topics[index];
         state.pending.retain(|input, offsets| {
             state.committed.get(input).is_none_or(|committed| committed.to != offsets.to)
         });
+
         if state.writer.is_none() || state.pending.is_empty() {
             // Without a table, the changes so far have deleted nothing. Their offsets go with its first commit.
             self.run.counts.duplicate_rows += std::mem::take(&mut state.skipped_rows);
@@ -465,6 +482,7 @@ impl<'a> Loader<'a> {
         let substituted_rows = std::mem::take(&mut state.substituted_rows);
         self.run.counts.rows_written +=
             std::mem::take(&mut state.pending_rows).saturating_sub(unapplied_rows + substituted_rows);
+
         self.run.counts.duplicate_rows += std::mem::take(&mut state.skipped_rows) + unapplied_rows;
         let first_offset = offsets
             .iter()
@@ -485,6 +503,7 @@ impl<'a> Loader<'a> {
                 commit: sequence_number,
             })?;
         }
+
         state.committed.extend(offsets);
         if deleted_rows > 0 {
             cli::verbose(format!("{table_name}: {deleted_rows} rows deleted or replaced"));
@@ -567,6 +586,7 @@ impl<'a> Loader<'a> {
             self.run.counts.duplicate_rows += 1;
             return Ok(());
         }
+
         if !self.topics[index].continuity.is_settled() {
             self.check_continuity(index, partition, &row)?;
         }
@@ -578,12 +598,14 @@ impl<'a> Loader<'a> {
         let Some(writer) = &mut state.writer else {
             return if state.sample.push(partition, &row) { self.finish_sampling(topic) } else { Ok(()) };
         };
+
         let is_message = matches!(row.identity, RowIdentity::Message(_));
         let applies_changes =
             writer.has_key && !self.keeps_changes && matches!(state.phase, Phase::Following);
         if is_message && applies_changes && state.key_moves.hold(partition, &row) {
             return self.release_waiting(index, topic, false);
         }
+
         let outcome = self.apply(index, topic, partition, &row)?;
         self.settle(index, topic, partition, &row, outcome)
     }

@@ -41,6 +41,7 @@ pub(crate) fn maintain(
             }
             Err(error) => Err(error),
         };
+
         if stop.is_requested() {
             return Err(Error::unavailable(context, stop.reason()));
         }
@@ -50,6 +51,7 @@ pub(crate) fn maintain(
             cli::warn(earlier.to_string());
         }
     }
+
     result
 }
 
@@ -88,6 +90,7 @@ fn maintain_table(
             }
         }
     }
+
     if args.expire {
         let expiration = table.expire(job.retain.map(to_ms), now_ms).context(context)?;
         record.expired_snapshots = Some(expiration.snapshots);
@@ -100,6 +103,7 @@ fn maintain_table(
             ));
         }
     }
+
     match conflicts {
         0 => Ok(()),
         _ => Err(Error::unavailable(
@@ -146,12 +150,14 @@ pub(crate) fn check(job: &Job, catalog: &Catalog, args: &Args, out: &mut Out) ->
             fix: Some("restore it from a copy".to_owned()),
             reference: None,
         };
+
         if !job.accepts_gaps
             && let Ok(table) = &table
         {
             let has_only_snapshots = table.topic().is_some_and(|topic| job.plan(topic).has_only_snapshots);
             findings.extend(missed_start::check(&name, table, has_only_snapshots)?);
         }
+
         let files = match table.and_then(|table| table.check()) {
             Err(error @ iceberg::Error::Storage(lake::Error::Corrupt { .. })) => {
                 findings.push(finding(error.to_string()));
@@ -160,15 +166,18 @@ pub(crate) fn check(job: &Job, catalog: &Catalog, args: &Args, out: &mut Out) ->
             files => files.context(format!("checking {name} in the lake {}", job.location))?,
         };
         file_count += files.len();
+
         for (file, _) in &files {
             let rows = file.record_count.cast_signed();
             row_count += if file.content == Content::Data { rows } else { -rows };
         }
+
         findings.extend(files.into_iter().filter_map(|(file, problem)| {
             let want = Some(format!("{} rows in {} bytes", file.record_count, file.file_size_in_bytes));
             Some(Finding { want, file: Some(file.file_path), ..finding(problem?) })
         }));
     }
+
     cli::verbose(format!("{file_count} files, {row_count} rows; {} problems", findings.len()));
     out.emit_findings(findings)
 }
@@ -187,6 +196,7 @@ fn selected_tables(
         tables
             .extend(catalog.topic_table(topic).transpose().map(|table| (Catalog::table_name(topic), table)));
     }
+
     if topics.is_empty() {
         for name in catalog.table_names().context(&context)? {
             match catalog.table(&name).transpose() {

@@ -127,6 +127,7 @@ impl TopicWriter {
             self.guard.drain(&mut self.merger, &mut self.target)?;
             self.merger.flush(&mut self.target, is_last)?;
         }
+
         Ok(self.merger.has_deferred())
     }
 
@@ -169,6 +170,7 @@ impl TopicWriter {
             }
             return Ok(outcome);
         }
+
         if !policy.keeps_changes && is_change(row.value) {
             return self.write_insert(row, policy);
         }
@@ -205,11 +207,13 @@ impl TopicWriter {
         if value.is_empty() {
             return Ok(invalid("no value"));
         }
+
         let unwrapped = match self.decoder.plain_row(if self.stores_wrapper { &[] } else { value }) {
             Ok(unwrapped) => unwrapped,
             Err(error) => return Ok(invalid(error)),
         };
         self.has_unwrapped_rows |= unwrapped.is_some();
+
         let row = unwrapped.as_ref().map_or(value, String::as_bytes);
         let checked = match self.target.table.push(row)? {
             Ok(()) => return Ok(Outcome::Accepted),
@@ -237,6 +241,7 @@ impl TopicWriter {
             Ok(false) => {}
             Err(reason) => error.reason = format!("{}; {reason}", error.reason),
         }
+
         let schema = self.target.table.schema().clone();
         let key = self.key();
         let source_types = with_record_types(policy.source_types, &self.decoder);
@@ -246,6 +251,7 @@ impl TopicWriter {
         else {
             return Ok(Err(error));
         };
+
         Ok(match write(&mut self.target.table, &fitted)? {
             Ok(()) => Ok(fitted.into()),
             Err(error) => {
@@ -272,11 +278,13 @@ impl TopicWriter {
         if !policy.may_widen {
             return Ok(Ok(false));
         }
+
         let source_types = with_record_types(policy.source_types, &self.decoder);
         // The waiting changes were checked against the present types, and a new one must hold their values too.
         if self.target.table.would_retype(row, &source_types) {
             self.merge(false)?;
         }
+
         let widened = self.target.table.widen_for(row, &source_types)?;
         if widened != Ok(false) || self.target.table.retypable_columns(row).is_empty() {
             return Ok(widened);
@@ -300,12 +308,14 @@ impl TopicWriter {
             Ok(None) => return self.write_plain(row.value, policy),
             Err(error) => return Ok(invalid(error)),
         };
+
         if let Some(declared) = self.declared.take() {
             if let Some(refusal) = self.follow_source_key(policy)? {
                 return Ok(refusal);
             }
             self.guard = KeyGuard::new(self.key(), (!declared.columns.is_empty()).then_some(declared.key));
         }
+
         self.target.is_ordered = !policy.is_partitioned;
         let line = Line { input: 0, number: row.number, text: (*text).into() };
         match event {
@@ -336,6 +346,7 @@ impl TopicWriter {
             |other: &[String]| key.len() == other.len() && key.iter().all(|name| other.contains(name));
         let former = table.table().metadata().properties.get(SOURCE_KEY);
         let former = former.and_then(|json| serde_json::from_str::<Vec<String>>(json).ok());
+
         // Earlier releases did not store it.
         let was_following =
             former.as_deref().map_or(key.iter().any(|name| source_key.contains(name)), is_same);
@@ -345,9 +356,11 @@ impl TopicWriter {
         if former.as_deref() != Some(source_key) {
             table.set_property(SOURCE_KEY, serde_json::Value::from(source_key).to_string());
         }
+
         if is_same(source_key) || !policy.own_key.is_empty() || !was_following {
             return Ok(None);
         }
+
         let name = table.table().name().to_owned();
         let new_key = source_key.join(", ");
         Ok(match table.change_key(source_key)? {
@@ -375,6 +388,7 @@ impl TopicWriter {
             // The order of arrival is more reliable than a clock.
             change.position = Position::from_message(&line.text);
         }
+
         let columns = if change.after.is_none() { self.guard.lookup_columns(&change) } else { Vec::new() };
         if !columns.is_empty()
             && columns.iter().all(|name| self.target.table.schema().position(name).is_some())
@@ -382,12 +396,14 @@ impl TopicWriter {
             self.guard.push_change(&mut self.merger, change, [None, None], line);
             return Ok(Outcome::Deleted);
         }
+
         let mut key = None;
         if let Some(after) = change.after.take() {
             let after = self.with_key(after, &mut change);
             let after = self.target.table.with_json_nulls(after, &change.json_nulls);
             let unchanged = &change.unchanged;
             let check = |table: &mut TableWriter, row: &[u8]| Ok(table.check_row(row, unchanged).map(drop));
+
             change.after = Some(match self.target.table.check_row(after.as_bytes(), unchanged) {
                 Ok(row_key) => {
                     key = row_key;
@@ -399,6 +415,7 @@ impl TopicWriter {
                 },
             });
         }
+
         let before = change.before.as_deref();
         let after = change.after.as_deref();
         let old_key = before.and(after).map(|_| self.parse_key([before, after], policy)).transpose();
@@ -437,6 +454,7 @@ impl TopicWriter {
                 .map(|(name, value)| format!("{}:{value}", serde_json::Value::from(&**name)));
             return parse(&format!("{{{}}}", fields.collect::<Vec<_>>().join(",")));
         }
+
         let names: Vec<_> = self.target.table.key().map(serde_json::Value::from).collect();
         let ([name], false) = (&names[..], key.starts_with('{')) else { return parse(key) };
         parse(&format!("{{{name}:{}}}", serde_json::Value::from(key)))
@@ -451,6 +469,7 @@ impl TopicWriter {
                 truncate.table
             ));
         }
+
         // The merger compares a new snapshot with what it has applied.
         self.merge(false)?;
         // kafka-relay sends a truncate to every partition, so its first copy precedes all later changes.
@@ -462,9 +481,11 @@ impl TopicWriter {
         {
             return refuse("this truncate is in only one of several partitions, and the table's rows have no position to compare with it".to_owned());
         }
+
         if !position.has_offset() && !policy.is_partitioned {
             truncate.position = Position::default();
         }
+
         self.guard.push_truncate(&mut self.merger, &mut self.target, truncate, line)?;
         Ok(Outcome::Accepted)
     }

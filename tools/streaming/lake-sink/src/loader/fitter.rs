@@ -32,6 +32,7 @@ impl RowFitter {
         });
         let tolerance =
             Tolerance { may_convert, time_columns: time_columns.collect(), ..Tolerance::default() };
+
         Self {
             tolerance,
             may_substitute: true,
@@ -70,6 +71,7 @@ impl RowFitter {
             }
             self.last_substitute.set(Some((column, description)));
         }
+
         Ok(Some(fitted.row))
     }
 
@@ -85,6 +87,7 @@ impl RowFitter {
             }
         })
         .ok()?;
+
         key_row.push(b'}');
 
         let table = (schema, &SourceTypes::default(), key);

@@ -123,6 +123,7 @@ impl Snapshots {
         if search.is_none() && marks.is_some_and(|marks| marks.position.starts_snapshot()) {
             *search = Some(Search { first_offset: offset, ..Search::default() });
         }
+
         let Some(search) = search else { return Route::Follow };
         if let Some(marks) = marks {
             search.observe(offset, marks);
@@ -175,6 +176,7 @@ mod tests {
         let mut snapshots = Snapshots::new((0..).take(partitions.len()));
         let mut next_offsets = vec![0; partitions.len()];
         let mut table = vec![Vec::new(); partitions.len()];
+
         loop {
             for ((partition, index), messages) in (0..).zip(0..).zip(partitions) {
                 for (offset, text) in
@@ -186,6 +188,7 @@ mod tests {
                     }
                 }
             }
+
             next_offsets.fill(i64::MAX);
 
             match snapshots.advance(|_, _| true) {

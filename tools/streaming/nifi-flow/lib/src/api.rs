@@ -118,6 +118,7 @@ impl Api {
         if let Some(body) = body {
             request = request.header("content-type", "application/json").body(body.to_string());
         }
+
         let response = match self.http.send(&request, self.deadline)?.error_for_status() {
             // 409: the request conflicts with the current state of the flow.
             Err(http_client::Error::Status { status: 409, text, .. }) => return Err(Error::Rejected(text)),
@@ -152,6 +153,7 @@ impl Api {
             let request = self.get(&request_path)?["request"].take();
             Ok(if request["complete"] == true { Some(request) } else { None })
         });
+
         // Delete the request whatever its outcome. If that fails, the server expires it later.
         let _ = self.send("DELETE", &request_path, None);
         match completed_request?["failureReason"].as_str() {
@@ -184,6 +186,7 @@ impl Api {
         let matching_groups: Vec<_> = array_items(&groups["processGroups"])
             .filter(|group| group["component"]["name"] == name)
             .collect();
+
         match matching_groups[..] {
             [] => Ok((parent, None)),
             [group] => Ok((parent, Some(required_string(&group["id"])?))),
@@ -288,6 +291,7 @@ impl Api {
         let state = if action == RunAction::Start { "ENABLED" } else { "DISABLED" };
         let body = json!({"id": group, "state": state});
         self.send("PUT", &format!("/flow/process-groups/{group}/controller-services"), Some(&body))?;
+
         self.poll_until("services are still changing", || {
             let is_settled = |service: &ControllerServiceEntity| {
                 service.component.as_ref().is_some_and(|component| {
@@ -350,6 +354,7 @@ impl Api {
                 collect_queues(&child["processGroupStatusSnapshot"], queues);
             }
         }
+
         let path = format!("/flow/process-groups/{group}/status?recursive=true");
         let status = self.get(&path)?;
         let mut queues = Vec::new();
@@ -369,6 +374,7 @@ impl Api {
             .filter_map(|processor| processor["component"]["parentGroupId"].as_str().map(str::to_owned))
             .collect();
         groups.insert(group.to_owned());
+
         // Filter here, because the server's group filter leaves out descendant groups.
         let after_query = after.map_or(String::new(), |id| format!("?after={id}"));
         let bulletin_board = self.get(&format!("/flow/bulletin-board{after_query}"))?;
@@ -393,6 +399,7 @@ impl Api {
         let parameters = array_items(&component["parameters"]).map(|entry| entry["parameter"].clone());
         let parameters =
             parameters.filter_map(|parameter| Some((parameter["name"].as_str()?.to_owned(), parameter)));
+
         Ok(Some(ParameterContext {
             id: required_string(&context["id"])?,
             description: component["description"].as_str().unwrap_or_default().to_owned(),

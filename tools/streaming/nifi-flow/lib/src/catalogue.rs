@@ -80,6 +80,7 @@ impl Catalogue {
         } else {
             catalogue.add_file(path)?;
         }
+
         if catalogue.extensions.is_empty() {
             return Err(Error::Manifest("no extension-manifest.xml is in it".into()));
         }
@@ -97,6 +98,7 @@ impl Catalogue {
         let mut magic = [0; 4];
         let length = file.read(&mut magic).map_err(file_error)?;
         file.rewind().map_err(file_error)?;
+
         if length == 4 && magic == *b"PK\x03\x04" {
             self.add_archive(file)
         } else {
@@ -119,6 +121,7 @@ impl Catalogue {
                 self.add_manifest(&manifest_xml)?;
             }
         }
+
         Ok(())
     }
 
@@ -146,6 +149,7 @@ impl Catalogue {
             child_text(root, "artifactId").unwrap_or_default(),
             child_text(root, "version").unwrap_or_default(),
         );
+
         for node in list_items(root, "extensions", "extension") {
             if let Some(class) = child_text(node, "name") {
                 self.extensions.entry(class).or_default().push(parse_extension(node, bundle.clone()));
@@ -240,6 +244,7 @@ mod tests {
         zip.start_file("META-INF/docs/extension-manifest.xml", options).unwrap();
         zip.write_all(MANIFEST.as_bytes()).unwrap();
         zip.finish().unwrap();
+
         for path in [path.as_path(), dir.path()] {
             let catalogue = Catalogue::read(path).unwrap();
             let [extension] = catalogue.get("x.Y") else { panic!("{catalogue:?}") };

@@ -29,6 +29,7 @@ pub fn check(snapshot: &Value, catalogue: &Catalogue) -> (Vec<Violation>, usize)
             array_items(&group["controllerServices"]).filter_map(|service| service["identifier"].as_str()),
         );
     });
+
     let contexts = snapshot["parameterContexts"].as_object();
     let parameters = contexts.into_iter().flat_map(|contexts| contexts.values());
     let parameters = parameters.flat_map(|context| array_items(&context["parameters"]));
@@ -78,6 +79,7 @@ impl Validator<'_> {
         for service in array_items(&group["controllerServices"]) {
             self.check_component(&format!("{path}/{}", service["name"].as_str().unwrap_or("?")), service);
         }
+
         let mut component_ids = BTreeSet::new();
         for processor in array_items(&group["processors"]) {
             let processor_path = format!("{path}/{}", processor["name"].as_str().unwrap_or("?"));
@@ -86,10 +88,12 @@ impl Validator<'_> {
                 self.check_relationships(&processor_path, processor, &extension, group);
             }
         }
+
         for kind in ["funnels", "inputPorts", "outputPorts"] {
             component_ids
                 .extend(array_items(&group[kind]).filter_map(|component| component["identifier"].as_str()));
         }
+
         for connection in array_items(&group["connections"]) {
             for end in ["source", "destination"] {
                 let id = connection[end]["id"].as_str().unwrap_or_default();
@@ -130,8 +134,10 @@ impl Validator<'_> {
                 let message = "the type exists, but in another archive or version".into();
                 self.report(path, "no-such-version", Some(&requested_type), Some(available_bundles), message);
             }
+
             return None;
         };
+
         let extension = extension.clone();
         let property_value = |name: &str| component["properties"][name].as_str();
         for (name, text) in component["properties"].as_object().into_iter().flatten() {
@@ -146,6 +152,7 @@ impl Validator<'_> {
                 }
             }
         }
+
         for (name, property) in &extension.properties {
             let applies = property.dependencies.iter().all(|(dependency, values)| {
                 let default_value =
@@ -155,6 +162,7 @@ impl Validator<'_> {
                     values.is_empty() || values.iter().any(|property_value| property_value == effective_value)
                 })
             });
+
             if property.required && applies && property.default.is_none() && property_value(name).is_none() {
                 self.report(
                     path,
@@ -165,6 +173,7 @@ impl Validator<'_> {
                 );
             }
         }
+
         Some(extension)
     }
 
@@ -211,6 +220,7 @@ impl Validator<'_> {
             defined_relationships
                 .extend(property_names.filter(|name| !extension.properties.contains_key(*name)));
         }
+
         let outgoing_connections = array_items(&group["connections"])
             .filter(|queue| queue["source"]["id"] == processor["identifier"]);
         let connected_relationships =
@@ -223,6 +233,7 @@ impl Validator<'_> {
             let message = format!("`{name}` is neither connected nor terminated");
             self.report(path, "loose-relationship", Some(name), None, message);
         }
+
         for name in handled_relationships.difference(&defined_relationships) {
             let message = format!("the type has no relationship `{name}`");
             self.report(path, "no-such-relationship", Some(name), None, message);

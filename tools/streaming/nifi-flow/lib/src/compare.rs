@@ -27,6 +27,7 @@ impl PropertyDefaults {
                 defaults.insert((class.to_owned(), name.clone()), descriptor["defaultValue"].clone());
             }
         }
+
         Self(defaults)
     }
 
@@ -73,11 +74,13 @@ pub fn flatten_settings(snapshot: &Value, defaults: &PropertyDefaults) -> BTreeM
             services.insert(service["identifier"].as_str(), service["name"].as_str().unwrap_or("?"));
         }
     });
+
     let mut settings = BTreeMap::new();
     let root_name_len = snapshot["flowContents"]["name"].as_str().unwrap_or("?").len();
     visit_groups(&snapshot["flowContents"], "", &mut |path, group| {
         let prefix = path[root_name_len..].trim_start_matches('/');
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+
         // The root group's comment belongs to users, so it is not compared.
         for field in
             ["parameterContextName", "comments"].into_iter().take(if prefix.is_empty() { 1 } else { 2 })
@@ -86,6 +89,7 @@ pub fn flatten_settings(snapshot: &Value, defaults: &PropertyDefaults) -> BTreeM
                 group[field].as_str().map(|text| (format!("{prefix}{GROUP_KEY}.{field}"), text.to_owned())),
             );
         }
+
         let component_name = |component: &Value| component["name"].as_str().unwrap_or("?").to_owned();
         for component in array_items(&group["processors"]).chain(array_items(&group["controllerServices"])) {
             let component_path = format!("{prefix}{}", component_name(component));
@@ -99,6 +103,7 @@ pub fn flatten_settings(snapshot: &Value, defaults: &PropertyDefaults) -> BTreeM
                     settings.insert(format!("{component_path}.{component_name}"), display_value);
                 }
             }
+
             settings.extend(
                 PROCESSOR_FIELDS
                     .iter()
@@ -106,6 +111,7 @@ pub fn flatten_settings(snapshot: &Value, defaults: &PropertyDefaults) -> BTreeM
                     .map(|field| (format!("{component_path}.{field}"), format_value(&component[*field]))),
             );
         }
+
         for queue in array_items(&group["connections"]) {
             let origin = if is_rendered(queue) { "" } else { " (manual)" };
             let connection_path = format!(
@@ -151,6 +157,7 @@ mod tests {
                 "processors": [{"identifier": format!("p{id}"), "name": "Read", "type": "R", "properties": properties,
                     "scheduledState": id, "retriedRelationships": ["b", "a"]}]}})
         };
+
         let live_processors =
             json!([{"component": {"type": "R", "config": {"descriptors": {"Size": {"defaultValue": "0"}}}}}]);
         let defaults = PropertyDefaults::from_components(live_processors.as_array().unwrap(), &[]);

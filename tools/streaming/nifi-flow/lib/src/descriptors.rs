@@ -37,6 +37,7 @@ impl Api {
                         response => response?,
                     }),
                 };
+
                 if let (Some(properties), Some(descriptors)) =
                     (component["properties"].as_object_mut(), definition["propertyDescriptors"].as_object())
                 {
@@ -47,6 +48,7 @@ impl Api {
                 }
             }
         }
+
         for child in group["processGroups"].as_array_mut().into_iter().flatten() {
             self.adapt_group(child, cache)?;
         }

@@ -17,6 +17,7 @@ pub fn escape_regex(text: &str) -> String {
             c => regex.push(c),
         }
     }
+
     regex
 }
 

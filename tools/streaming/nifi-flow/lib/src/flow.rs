@@ -20,6 +20,7 @@ impl std::str::FromStr for Version {
             let is_number = !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
             if is_number { part.parse::<u32>().ok() } else { None }
         });
+
         match (numbers.next().flatten(), numbers.next().flatten(), numbers.next().flatten(), numbers.next()) {
             (Some(2..), Some(_), Some(_), Some(_)) | (None, ..) | (_, None, ..) | (_, _, None, _) => {
                 Err("not a version such as 2.3.0".into())
@@ -208,12 +209,14 @@ impl ProcessGroup {
             processor.properties,
             processor.dynamic_properties,
         );
+
         // A scheduled processor need not yield after finding no work. While a processor yields, NiFi silently
         // skips it, even for a run-once request.
         let (period, yield_duration) = match processor.schedule {
             Schedule::Always => ("0 sec".to_owned(), "1 sec"),
             Schedule::Every(ms) => (format!("{ms} millis"), "0 sec"),
         };
+
         // NiFi also penalizes a flow file after an exception, so the order needs a penalty of zero.
         let (penalty, backoff, max_backoff) = match processor.retries {
             Retries::Penalizing => ("30 sec", "PENALIZE_FLOWFILE", "10 mins"),
@@ -314,6 +317,7 @@ impl ProcessGroup {
                 (name.clone(), json!({"name": name, "displayName": name, "sensitive": true, "dynamic": true}))
             })
             .collect();
+
         let property_pairs = properties
             .into_iter()
             .map(|(name, value)| (kind.property_name(name, self.version.release).to_owned(), value))
@@ -378,6 +382,7 @@ impl ProcessGroup {
                 parameter_json
             })
             .collect();
+
         let context = self.parameter_context.clone();
         let contexts = json!({context.clone(): {
             "name": context,
@@ -386,6 +391,7 @@ impl ProcessGroup {
             "description": self.comments,
             "componentType": "PARAMETER_CONTEXT",
         }});
+
         json!({
             "flowContents": self.into_json(),
             "externalControllerServices": {},

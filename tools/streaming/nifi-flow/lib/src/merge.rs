@@ -70,6 +70,7 @@ pub fn rendered_part(snapshot: &Value) -> Value {
             }
         }
     }
+
     let mut snapshot = snapshot.clone();
     strip_added_components(&mut snapshot["flowContents"]);
     snapshot
@@ -108,6 +109,7 @@ pub fn merge(desired: &Value, live: &Value, keeps: KeepsProperty) -> Result<Valu
     if let Some(comments) = live["flowContents"].get("comments") {
         merged_snapshot["flowContents"]["comments"] = comments.clone();
     }
+
     let merged_ids = identifiers(&merged_snapshot["flowContents"]);
     drop_dangling_connections(&mut merged_snapshot["flowContents"], &merged_ids);
     let removed_ids = &identifiers(&live["flowContents"]) - &merged_ids;
@@ -120,6 +122,7 @@ pub fn merge(desired: &Value, live: &Value, keeps: KeepsProperty) -> Result<Valu
             }
         }
     });
+
     for section in ["externalControllerServices", "parameterContexts", "parameterProviders"] {
         for (name, live) in live[section].as_object().into_iter().flatten() {
             let entry = &mut merged_snapshot[section][name];
@@ -130,6 +133,7 @@ pub fn merge(desired: &Value, live: &Value, keeps: KeepsProperty) -> Result<Valu
             }
         }
     }
+
     if lost_components.is_empty() { Ok(merged_snapshot) } else { Err(lost_components) }
 }
 
@@ -142,6 +146,7 @@ fn merge_group(group: &mut Value, live: &Value, keeps: KeepsProperty, lost: &mut
             .filter(|component| is_rendered(component));
         components.map(|component| component["identifier"].to_string()).collect()
     };
+
     // New components are placed for the rendered layout, and would cover moved ones.
     let keeps_layout = rendered_ids(group).is_subset(&rendered_ids(live));
     for name in COMPONENT_LISTS {
@@ -166,6 +171,7 @@ fn merge_group(group: &mut Value, live: &Value, keeps: KeepsProperty, lost: &mut
                 None => components.push(live_component.clone()),
             }
         }
+
         group[name] = components.into();
     }
 }
@@ -220,6 +226,7 @@ fn drop_dangling_connections(group: &mut Value, ids: &BTreeSet<String>) {
             endpoint_exists(&connection["source"]) && endpoint_exists(&connection["destination"])
         });
     }
+
     for child in group.get_mut("processGroups").and_then(Value::as_array_mut).into_iter().flatten() {
         drop_dangling_connections(child, ids);
     }

@@ -62,6 +62,7 @@ pub(super) fn add_messages(chain: &mut ProcessorChain, stream: &str, key: Option
         &[],
     );
     chain.push(splitter("Split", 1), &["splits"], &["failure"]);
+
     chain.max_queued = Some(MAX_QUEUED_ROWS);
 
     if let Some(key) = key {
@@ -80,6 +81,7 @@ pub(super) fn add_messages(chain: &mut ProcessorChain, stream: &str, key: Option
             vec![("Maximum Buffer Size", "32 B".to_owned())],
         )
     };
+
     chain.push(mark_finder, &["matched", "unmatched"], &[]);
 
     let number = "${first.number:plus(${fragment.index}):minus(1)}";

@@ -65,6 +65,7 @@ pub(super) fn add_size_check(chain: &mut ProcessorChain, target: &Target) {
     let max_bytes = target.max_row_bytes;
     let mut properties = route_text_properties("Matches Regular Expression");
     properties.push(("Character Set", BYTES_AS_CHARACTERS.to_owned()));
+
     let reason = "too_large".to_owned();
     let processor = Processor {
         dynamic_properties: vec![(reason.clone(), format!("(?s).{{{max_bytes}}}.+"))],
@@ -121,6 +122,7 @@ pub(super) fn add_reject_publisher(chain: ProcessorChain, target: &Target, keepe
     let regex = format!(r"^(?=[^\n]{{{}}})([^\n]{{1024}})[^\n]*", target.max_row_bytes);
     let mut truncate = line_replacer("Truncate large rows", regex, "$1".to_owned());
     truncate.properties.push(("Character Set", BYTES_AS_CHARACTERS.to_owned()));
+
     let truncate = group.add_processor(Processor { position: (COLUMN_SPACING, 4 * ROW_SPACING), ..truncate });
     group.connect(&set_reason, &["success"], &truncate);
     group.connect(&truncate, &["failure"], &failure_funnel);
@@ -128,6 +130,7 @@ pub(super) fn add_reject_publisher(chain: ProcessorChain, target: &Target, keepe
     let mut properties = target.properties.clone();
     properties.push(("Message Demarcator", "\n".to_owned()));
     properties.push(("FlowFile Attribute Header Pattern", r"error|bareplane\.step".to_owned()));
+
     let reject_publisher = Processor {
         position: (COLUMN_SPACING, 5 * ROW_SPACING),
         auto_terminated: &["success"],

@@ -72,6 +72,7 @@ impl Table<'_> {
             properties.push(("Default Decimal Precision", "38".to_owned()));
             properties.push(("Default Decimal Scale", "18".to_owned()));
         }
+
         if self.kind == DatabaseKind::Postgres {
             // With auto-commit, the PostgreSQL driver holds the whole table in memory.
             properties.push(("Set Auto Commit", "false".to_owned()));

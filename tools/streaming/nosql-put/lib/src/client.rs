@@ -63,13 +63,16 @@ impl Client {
             runtime.wait(async { ClientOptions::parse(parsed).await }, DNS_TIMEOUT, || Ok(()))?;
         let selection_timeout = *options.server_selection_timeout.get_or_insert(DEFAULT_SELECTION_TIMEOUT);
         let timeout = selection_timeout.saturating_add(target.response_timeout);
+
         let mut may_try_admin = target.has_default_auth_source();
         let mut login_error = None;
         let mut retry = Retry::new(RETRY_DELAY, RETRY_DELAY).stop(&**stop).timeout(ELECTION_TIMEOUT);
+
         loop {
             let client = Self::new(&runtime, options.clone(), database, timeout)?;
             let result = client
                 .run_checked::<IgnoredAny>(&rawdoc! { "ping": 1 }, || client.topology.require_usable_host());
+
             match (result, client.topology.dropped_primary(), &mut options.credential) {
                 (Err(error @ Error::Auth(_)), _, Some(credential))
                     if may_try_admin && credential.source.as_deref() != Some("admin") =>

@@ -102,10 +102,12 @@ impl ConnectionString {
         if !matches!(scheme, "mongodb" | "mongodb+srv") {
             return Err(SYNTAX_HELP.to_owned());
         }
+
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let mut warnings = Vec::new();
         let rest = insert_password(rest, overrides, &mut warnings)?;
         let mut selected = select_options(query, &mut warnings)?;
+
         // The driver refuses these two, so they are applied here.
         let has_tls_insecure = selected.iter().any(|(name, _)| name == "tlsinsecure");
         let mut take = |key| selected.extract_if(.., |(name, _)| name == key).next().map(|(_, value)| value);
@@ -115,11 +117,13 @@ impl ConnectionString {
         if has_tls_insecure && allows_any_name.is_some() {
             return Err("cannot set both tlsInsecure and tlsAllowInvalidHostnames".to_owned());
         }
+
         let response_timeout = match take("sockettimeoutms").and_then(|value| value.parse().ok()) {
             None => DEFAULT_RESPONSE_TIMEOUT,
             Some(0) => Duration::MAX,
             Some(milliseconds) => Duration::from_millis(milliseconds),
         };
+
         let query: Vec<_> = selected.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let parsed = options::ConnectionString::parse(format!("{scheme}://{rest}?{}", query.join("&")));
         let parsed = parsed.map_err(|error| crate::Error::from(&error).to_string())?;
@@ -147,6 +151,7 @@ impl ConnectionString {
         if let Some(is_journaled) = concern.journal {
             document.append(cstr!("j"), is_journaled);
         }
+
         if let Some(timeout) = concern.w_timeout {
             document.append(cstr!("wtimeout"), i64::try_from(timeout.as_millis()).unwrap_or(i64::MAX));
         }
@@ -195,17 +200,20 @@ impl ConnectionString {
             None if has_tls_overrides || !self.is_local() => TlsOptions::default(),
             _ => return Ok(()),
         };
+
         if allows_any_name {
             tls.allow_invalid_hostnames = Some(true);
         }
         if tls.allow_invalid_certificates == Some(true) || tls.allow_invalid_hostnames == Some(true) {
             self.warnings.push("the URL turns off checks of the server's certificate".to_owned());
         }
+
         tls.ca_file_path = ca_file.clone().or(tls.ca_file_path);
         tls.cert_key_file_path = cert_file.clone().or(tls.cert_key_file_path);
         if *is_insecure {
             tls.allow_invalid_certificates = Some(true);
         }
+
         self.parsed.tls = Some(Tls::Enabled(tls));
         Ok(())
     }
@@ -252,6 +260,7 @@ fn select_options<'a>(query: &'a str, warnings: &mut Vec<String>) -> Result<Vec<
         let given_name: String = given_name.chars().take(48).collect();
         let value =
             ["true", "false"].into_iter().find(|word| word.eq_ignore_ascii_case(value)).unwrap_or(value);
+
         match (name, value) {
             ("proxyhost" | "proxyport" | "proxyusername" | "proxypassword", _) => {
                 return Err(format!("{given_name}: SOCKS5 proxies are not supported"));
@@ -279,6 +288,7 @@ fn select_options<'a>(query: &'a str, warnings: &mut Vec<String>) -> Result<Vec<
             _ => warnings.push(format!("{given_name} in the URL is ignored")),
         }
     }
+
     Ok(selected)
 }
 
@@ -404,6 +414,7 @@ mod tests {
                 .unwrap_err()
                 .contains("hunter")
         );
+
         for bad in [
             "mongodb://me:hunter2/@h/d",
             "mongodb://me:hunter2?hunter2@h/d",

@@ -58,6 +58,7 @@ pub fn append_json(document: &mut RawDocumentBuf, text: &[u8], reserved: &[&str]
             message: message.to_owned(),
         })?;
     }
+
     Ok(())
 }
 
@@ -77,6 +78,7 @@ fn convert(value: &RawValue, depth: usize, append: &mut dyn FnMut(RawBsonRef)) -
     if depth >= MAX_DEPTH {
         return Err(("size", "nested deeper than 100 levels"));
     }
+
     let text = value.get();
     match text.as_bytes().first() {
         Some(b'"') if text.contains('\\') => {
@@ -101,6 +103,7 @@ fn convert(value: &RawValue, depth: usize, append: &mut dyn FnMut(RawBsonRef)) -
         Some(first @ (b't' | b'f')) => append(RawBsonRef::Boolean(*first == b't')),
         _ => append(Number::parse(text).ok_or(("number", "more than 34 digits, or out of range"))?.into()),
     }
+
     Ok(())
 }
 
@@ -132,6 +135,7 @@ fn parse_fields(text: &[u8]) -> serde_json::Result<Vec<(Text<'_>, &RawValue)>> {
             }
         }
     }
+
     let mut reader = serde_json::Deserializer::from_slice(text);
     let fields = reader.deserialize_map(FieldsVisitor)?;
     reader.end()?;

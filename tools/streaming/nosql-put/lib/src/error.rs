@@ -98,6 +98,7 @@ fn from_io_error(error: &io::Error) -> Error {
     if let Some(explanation) = crate::tls::explain(&text) {
         return Error::Tls(explanation);
     }
+
     match error.kind() {
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => Error::Timeout,
         io::ErrorKind::ConnectionRefused => Error::Network("connection refused".to_owned()),

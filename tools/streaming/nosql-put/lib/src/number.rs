@@ -70,10 +70,12 @@ impl Number {
         if let Ok(integer) = text.parse() {
             return Some(Self::Int(integer));
         }
+
         let digits = Digits::parse(text)?;
         if let Some(integer) = digits.to_integer() {
             return Some(Self::Int(integer));
         }
+
         let double: f64 = text.parse().ok()?;
         if double.is_finite() && Digits::parse(&format!("{double:e}"))? == digits {
             return Some(Self::Double(double));
@@ -112,6 +114,7 @@ mod tests {
         ] {
             assert_eq!(Number::parse(text), Some(expected), "{text}");
         }
+
         for text in ["0.12345678901234567890", "9223372036854775808", "1e400", "123456789012345678.25"] {
             assert!(matches!(Number::parse(text), Some(Number::Decimal(_))), "{text}");
         }

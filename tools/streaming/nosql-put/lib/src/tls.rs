@@ -28,6 +28,7 @@ pub(crate) fn prepare(options: &mut TlsOptions, key_file: Option<&Path>) -> Resu
         files.push(file);
         Ok::<_, Error>(path)
     };
+
     if let Some(path) = &mut options.ca_file_path {
         *path = copy(read_ca_file(path))?;
         replace_system_cas(path);

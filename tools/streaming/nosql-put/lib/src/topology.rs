@@ -60,6 +60,7 @@ impl TopologyWatcher {
         let errors: Option<Vec<_>> =
             description.servers().values().map(|server| server.error().map(Error::from)).collect();
         let Some(errors) = errors else { return Ok(()) };
+
         // An error that the user must fix tells more than a host that is down.
         match (
             errors.into_iter().max_by_key(|error| error.kind() == FaultKind::Invalid),

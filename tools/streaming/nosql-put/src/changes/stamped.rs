@@ -120,6 +120,7 @@ impl StoreTarget<'_> {
                 return Ok(());
             }
         }
+
         outcomes.count_put(item);
 
         // Without marks, the version stays that of the row as far as it can, so that a run without stamps can go on.

@@ -50,11 +50,13 @@ impl Dynamo {
             if !with_rows {
                 self.project(&mut request, &[VERSION_ATTRIBUTE, POSITION_ATTRIBUTE, DELETED_ATTRIBUTE]);
             }
+
             let BatchGetItemOutput { responses, unprocessed_keys } =
                 self.call_with_retries("BatchGetItem", &json!({"RequestItems": {&self.table: request}}))?;
             for item in responses.values().flatten() {
                 found.insert(Some(self.required_key("BatchGetItem", item)?), decode_item(item, with_rows));
             }
+
             let unprocessed: Vec<_> = unprocessed_keys.into_values().flat_map(|table| table.keys).collect();
             pending.extend_from_slice(&unprocessed);
             if unprocessed.len() < key_count {
@@ -63,6 +65,7 @@ impl Dynamo {
                 self.backoff.wait(&self.context, "throttled", "no key was read", None)?;
             }
         }
+
         Ok(requested.iter().map(|key| found.get(&self.decode_key(key)).cloned()).collect())
     }
 
@@ -71,11 +74,13 @@ impl Dynamo {
         if cursor.part > 0 {
             return Ok(None);
         }
+
         let mut request = json!({"TableName": self.table, "ConsistentRead": true});
         self.project(&mut request, &[DELETED_ATTRIBUTE]);
         if let Some(token) = &cursor.token {
             request["ExclusiveStartKey"] = serde_json::from_str(token).unwrap_or_default();
         }
+
         let ScanOutput { items, last_evaluated_key } = self.call_with_retries("Scan", &request)?;
         self.backoff.reset();
         cursor.advance(last_evaluated_key.map(|key| Value::Object(key).to_string()));

@@ -56,6 +56,7 @@ impl Loader<'_> {
         if marks.is_some() {
             self.start_tracking()?;
         }
+
         let is_mark_only = is_bare || is_start_record && (marks.is_some() || self.is_keyed_by_envelope);
         if is_mark_only {
             self.counts.read_rows -= 1;
@@ -154,6 +155,7 @@ impl Loader<'_> {
         if is_change && place == Place::After {
             return Ok(Handling::Usual);
         }
+
         if is_change {
             // A truncate in the log follows the snapshot, but may have come first by another partition.
             if read_log()?.is_some_and(|log| log.has_truncate()) {
@@ -172,6 +174,7 @@ impl Loader<'_> {
                 None => self.is_merging || stamp.snapshot > 0 && read_log()?.is_some(),
             }
         };
+
         if is_flattened {
             return Ok(Handling::Usual);
         }

@@ -44,9 +44,11 @@ pub(super) fn encode(item: &Item, is_keyed_by_id: bool) -> Result<Encoding, RowE
     } else {
         document.append(DELETED_FIELD, true);
     }
+
     if let Some(position) = &item.position {
         document.append(POSITION_FIELD, position.as_str());
     }
+
     document.append(VERSION_FIELD, version);
     if document.as_bytes().len() > MAX_DOCUMENT_BYTES {
         return Err(RowError { rule: Some("size"), ..RowError::whole_row("larger than 16 MB") });
@@ -190,6 +192,7 @@ mod tests {
         for stored in [bson!(1), bson!(1_i64), bson!(1.0), decimal("1.00")] {
             assert_eq!(canonical_id(&stored), id("1"), "{stored}");
         }
+
         assert_eq!(canonical_id(&bson!(0.1)), id("0.1"));
         assert_eq!(canonical_id(&decimal("12345678901234567890")), id("12345678901234567890"));
         assert_ne!(canonical_id(&bson!("1")), id("1"));

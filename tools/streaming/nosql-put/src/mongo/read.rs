@@ -18,6 +18,7 @@ impl Mongo {
         let encode = |key: &RowKey| layout::encode_id(&key.pk, key.sk.as_ref()).unwrap_or_default();
         let ids: Vec<_> = keys.iter().map(encode).collect();
         let mut found = HashMap::new();
+
         loop {
             let missing = ids.iter().filter(|id| !found.contains_key(id.as_bytes()));
             let missing: RawArrayBuf = missing.filter_map(|id| id.get(layout::ID_FIELD).ok()?).collect();
@@ -27,11 +28,13 @@ impl Mongo {
                 rawdoc! { "_v": 1, "_pos": 1, "_deleted": 1 }
             };
             let documents = self.find(rawdoc! { "_id": { "$in": missing } }, projection, keys.len())?;
+
             let count_before = found.len();
             for document in &documents {
                 let id = layout::canonical_id(document.get("_id").unwrap_or(&Bson::Null));
                 found.insert(id, layout::decode(document, with_rows));
             }
+
             // A response has at most 16 MB, so one with rows may be incomplete.
             if !with_rows || found.len() == count_before || found.len() >= ids.len() {
                 return Ok(ids.iter().map(|id| found.get(id.as_bytes()).cloned()).collect());
@@ -44,6 +47,7 @@ impl Mongo {
         if items.is_empty() {
             return Ok(0);
         }
+
         let key = |encoded: &EncodedItem| RowKey { pk: encoded.item.pk.clone(), sk: encoded.item.sk.clone() };
         let found = self.read_items(&items.iter().map(key).collect::<Vec<_>>(), true)?;
         let differs = |(encoded, found): &(&EncodedItem, Option<Found>)| {
@@ -68,6 +72,7 @@ impl Mongo {
         if let Ok(Some(id)) = last_id.get(layout::ID_FIELD) {
             range.append(::mongo::bson::cstr!("$gt"), id);
         }
+
         let filter = rawdoc! { "_id": range, "_v": { "$exists": true }, "_deleted": { "$exists": false } };
         let documents = self.find(filter, rawdoc! { "_id": 1 }, BATCH_SIZE)?;
         let last_id = documents.last().and_then(|document| document.to_vec().ok());

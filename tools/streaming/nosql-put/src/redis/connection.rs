@@ -77,6 +77,7 @@ impl Connector {
         while session.is_handshaking() {
             session.complete_io(&mut socket)?;
         }
+
         Ok(Box::new(StreamOwned::new(session, socket)))
     }
 }
@@ -102,10 +103,12 @@ pub(super) struct Connection {
 impl Connection {
     pub(super) fn log_in(&mut self, credentials: &Credentials) -> Result<()> {
         static WARNING: Once = Once::new();
+
         let Credentials { user, password } = credentials;
         if user.is_none() && password.is_none() {
             return Ok(());
         }
+
         // A user with `nopass` takes any password.
         match self.query(redis::cmd("AUTH").arg(user).arg(password.as_deref().unwrap_or_default())) {
             Err(Error::Reply(_)) if password.is_none() => {

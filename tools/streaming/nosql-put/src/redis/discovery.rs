@@ -43,6 +43,7 @@ impl Topology {
                 replica_count: shard.replicas().len(),
             });
         }
+
         Self { shards, slots: Some(slots) }
     }
 }
@@ -76,6 +77,7 @@ impl Discovery {
                 Err(error) => errors.push(error),
             }
         }
+
         // A server that responded tells more than one that is down.
         let rank = |error: &Error| {
             (error.recovery(true) == Recovery::None, !matches!(error, Error::Network(_) | Error::Timeout))
@@ -97,6 +99,7 @@ impl Discovery {
             }
             return Ok(Topology::from_cluster(&cluster));
         }
+
         if self.seeds.len() > 1 && is_replica(&mut connection)? {
             return Err(Error::NoPrimary("none of the hosts is a primary".to_owned()));
         }
@@ -118,6 +121,7 @@ impl Discovery {
                 .log_in(&Credentials { user, password: password.clone() })
                 .and_then(|()| connection.query(&command("GET-MASTER-ADDR-BY-NAME")));
         }
+
         let (host, port) = match reply {
             Ok(Some(address)) => address,
             Ok(None) => {
@@ -133,6 +137,7 @@ impl Discovery {
             }
             Err(error) => return Err(error),
         };
+
         let replicas = if_supported(connection.query::<Vec<HashMap<String, String>>>(&command("SLAVES")))?;
         let replica_count = replicas.iter().flatten().filter(|replica| is_promotable(replica)).count();
         Ok(Topology::single(Address::Tcp(values::Address { host, port }), replica_count))

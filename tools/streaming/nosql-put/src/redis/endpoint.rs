@@ -106,6 +106,7 @@ impl Endpoint {
             }
             _ => return Err(SYNTAX_HELP.to_owned()),
         }
+
         parts.finish(overrides)
     }
 
@@ -141,12 +142,14 @@ impl Parts {
         let (hosts, path) = text.split_once('/').unwrap_or((text, ""));
         self.hosts.extend(hosts.split(',').map(str::to_owned));
         self.read_options(query)?;
+
         match fragment {
             "" => {}
             name if is_sentinel => self.sentinel.master_name = decode(name)?,
             "insecure" => self.tls.is_insecure = true,
             _ => return Err(SYNTAX_HELP.to_owned()),
         }
+
         let mut segments = path.split('/').filter(|segment| !segment.is_empty());
         if is_sentinel && self.sentinel.master_name.is_empty() {
             self.sentinel.master_name =
@@ -155,6 +158,7 @@ impl Parts {
         if let Some(database) = segments.next() {
             self.endpoint.database = database.parse().map_err(|_| SYNTAX_HELP)?;
         }
+
         if segments.next().is_some() {
             return Err(SYNTAX_HELP.to_owned());
         }
@@ -214,6 +218,7 @@ impl Parts {
             }
             _ => return Err("no such option; see nosql-put(1)"),
         }
+
         Ok(())
     }
 
@@ -234,11 +239,13 @@ impl Parts {
                 (Some(_), None) => {}
             }
         }
+
         if !sentinel.master_name.is_empty() {
             endpoint.sentinel = Some(sentinel);
         } else if sentinel.credentials.user.is_some() || sentinel.credentials.password.is_some() {
             return Err("a login for Sentinel is given, but the URL is not redis+sentinel://".to_owned());
         }
+
         let default_port = if endpoint.sentinel.is_some() { 26379 } else { 6379 };
         let mut is_local = true;
         for host in &hosts {
@@ -247,6 +254,7 @@ impl Parts {
                 || address.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
             endpoint.hosts.push(Address::Tcp(address));
         }
+
         let has_tls_options = overrides.has_tls_options || tls != UrlTls::default();
         match is_tls {
             _ if hosts.is_empty() && (has_tls_options || is_tls == Some(true)) => {
@@ -265,6 +273,7 @@ impl Parts {
             }
             _ => {}
         }
+
         Ok(endpoint)
     }
 }

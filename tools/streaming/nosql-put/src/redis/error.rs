@@ -103,6 +103,7 @@ impl Error {
             }
             Self::Reply(text) => text.clone(),
         };
+
         match self.code().unwrap_or_default() {
             _ if self.is_client_limit() => unavailable(format!("throttled: {text}")),
             "LOADING" | "BUSY" | "TRYAGAIN" | "MASTERDOWN" | "CLUSTERDOWN" | "OOM" => {
@@ -138,6 +139,7 @@ impl From<io::Error> for Error {
         if let Some(explanation) = connection::tls::explain(&error) {
             return Self::Tls(explanation);
         }
+
         match error.kind() {
             ErrorKind::WouldBlock | ErrorKind::TimedOut => Self::Timeout,
             ErrorKind::ConnectionRefused => Self::Network("connection refused".to_owned()),

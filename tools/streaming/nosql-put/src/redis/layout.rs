@@ -77,6 +77,7 @@ pub(super) fn decode_value(value: &[u8]) -> Option<Found> {
         }
         _ => {}
     });
+
     let is_ours = result.is_ok() && value.starts_with(VALUE_PREFIX) && value.get(26) == Some(&b'"');
     if value.is_empty() {
         return None;
@@ -96,6 +97,7 @@ pub(super) fn encode_value(item: &Item, value: &mut Vec<u8>) {
         *digit = b'0' + (rest % 10) as u8;
         rest /= 10;
     }
+
     value.clear();
     value.extend_from_slice(VALUE_PREFIX);
     value.extend_from_slice(&digits);
@@ -104,6 +106,7 @@ pub(super) fn encode_value(item: &Item, value: &mut Vec<u8>) {
         value.extend_from_slice(b",\"pos\":");
         ndjson::quote(position, value);
     }
+
     if let Some(row) = &item.row {
         value.extend_from_slice(b",\"row\":");
         value.extend_from_slice(row);
@@ -126,6 +129,7 @@ mod tests {
             message: None,
             position: None,
         };
+
         let encoded_value = |row| {
             let mut out = Vec::new();
             encode_value(&item(row), &mut out);

@@ -149,6 +149,7 @@ impl Primary {
             }
             self.session = Some(Session { connection, script_sha, has_run_script: false });
         }
+
         Ok(())
     }
 
@@ -173,11 +174,13 @@ impl Primary {
         {
             return ledger.backlog.extend(items);
         }
+
         let Some(session) = &self.session else { return ledger.backlog.extend(items) };
         if let Some(command) = self.replication.count_command() {
             command.write_packed_command(&mut self.buffer);
             self.in_flight.push_back(Request::CountReplicas);
         }
+
         let should_touch = self.needs_touch();
         encode_batch(table, mode, &items, (&session.script_sha, should_touch), &mut self.buffer);
         self.in_flight.push_back(Request::Write(mode, items));
@@ -185,6 +188,7 @@ impl Primary {
         if self.batches_since_wait >= MAX_IN_FLIGHT {
             self.queue_wait();
         }
+
         self.send_buffer(ledger);
         while self.in_flight.len() > MAX_IN_FLIGHT {
             self.read_oldest(ledger);
@@ -197,6 +201,7 @@ impl Primary {
         if commands.is_empty() {
             return Vec::new();
         }
+
         let replies = self.connect().and_then(|()| {
             let bytes: Vec<u8> = commands.iter().flat_map(Cmd::get_packed_command).collect();
             self.session.as_mut().ok_or(Error::Timeout)?.connection.send(&bytes)?;
@@ -274,6 +279,7 @@ impl Primary {
                 result
             }
         };
+
         if let Err(error) = result {
             // After a `WAIT` that fell short, the next one on this connection covers the same writes.
             if !matches!(error, Error::Unreplicated { .. }) {
@@ -309,6 +315,7 @@ impl Primary {
                 reply => return Err(Error::Mismatch(format!("unexpected answer: {reply:?}"))),
             }
         }
+
         ledger.most_keys_existed = existing_count * 2 > item_count;
         Ok(())
     }
@@ -324,6 +331,7 @@ impl Primary {
             if mode == WriteMode::AskingScriptPerKey {
                 convert::<()>(self.read_reply()?)?;
             }
+
             let (written, deleted, unchanged, stale, tied): (u64, u64, u64, u64, u64) =
                 match self.read_reply()? {
                     // Only a new connection loads the script.
@@ -334,11 +342,13 @@ impl Primary {
                     }
                     reply => convert(reply)?,
                 };
+
             if written + deleted + unchanged + stale != items_per_call as u64 {
                 return Err(Error::Mismatch(
                     "unexpected answer: its count does not match what was sent".to_owned(),
                 ));
             }
+
             self.unconfirmed.1.absorb(&mut PutOutcomes {
                 written,
                 deleted,
@@ -347,11 +357,13 @@ impl Primary {
                 stale,
                 rejected: Vec::new(),
             });
+
             self.unconfirmed.0.extend(items.take(items_per_call));
             if let Some(session) = &mut self.session {
                 session.has_run_script = true;
             }
         }
+
         Ok(())
     }
 }
@@ -361,6 +373,7 @@ fn encode_batch(table: &str, mode: WriteMode, items: &[Item], script: (&str, boo
     let mut command = Cmd::new();
     let mut scratch = Vec::new();
     let items_per_command = if mode == WriteMode::Script { items.len().max(1) } else { 1 };
+
     for items in items.chunks(items_per_command) {
         command.clear();
         if mode == WriteMode::AskingScriptPerKey {
@@ -371,6 +384,7 @@ fn encode_batch(table: &str, mode: WriteMode, items: &[Item], script: (&str, boo
         } else {
             command.arg("EVALSHA").arg(script.0).arg(items.len());
         }
+
         for item in items {
             layout::encode_key(table, &item.pk, item.sk.as_ref(), &mut scratch);
             command.arg(&scratch);
@@ -379,6 +393,7 @@ fn encode_batch(table: &str, mode: WriteMode, items: &[Item], script: (&str, boo
             layout::encode_value(item, &mut scratch);
             command.arg(&scratch);
         }
+
         if mode == WriteMode::SetIfAbsent {
             command.arg("NX");
         } else if script.1 {

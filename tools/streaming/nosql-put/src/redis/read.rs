@@ -24,6 +24,7 @@ impl Redis {
         let values = self.read_values(&names)?;
         let mut found: Vec<_> = values.iter().map(|value| layout::decode_value(value)).collect();
         self.confirm_reads(keys, &names, &found)?;
+
         for found in found.iter_mut().flatten().filter(|_| !with_rows) {
             found.row = None;
         }
@@ -49,6 +50,7 @@ impl Redis {
                     values[index] = self.read_reply(shard, &names[index], reply);
                 }
             }
+
             if values.iter().all(Option::is_some) {
                 return Ok(values.into_iter().flatten().collect());
             }
@@ -89,10 +91,12 @@ impl Redis {
                 items[shard].get_or_insert_with(item);
             }
         }
+
         let items: Vec<_> = items.into_iter().flatten().collect();
         if items.is_empty() {
             return Ok(());
         }
+
         self.send_batch(self.script_mode, items);
         self.settle(true, &mut PutOutcomes::default())
     }
@@ -108,6 +112,7 @@ impl Redis {
             let mut command = redis::cmd("SCAN");
             command.arg(cursor.token.as_deref().unwrap_or("0"));
             command.arg("MATCH").arg(layout::key_pattern(&self.table)).arg("COUNT").arg(SCAN_COUNT);
+
             let reply = self.primaries[cursor.part].query(&[command], &mut self.ledger).pop();
             match reply.map(convert::<(String, Vec<Vec<u8>>)>) {
                 Some(Ok((token, names))) => {
@@ -122,10 +127,12 @@ impl Redis {
                 Some(Err(error)) => self.ledger.record_error(error),
                 None => {}
             }
+
             // A cursor is valid only on the server that gave it.
             *cursor = ScanCursor::default();
             self.recover()?;
         }
+
         Ok(None)
     }
 }

@@ -84,6 +84,7 @@ impl Replication {
             Value::Int(count) => Ok(u32::try_from(count).unwrap_or_default()),
             reply => convert::<String>(reply).map(|info| count_synced_replicas(&info)),
         };
+
         match count {
             Ok(count) if self.census != Census::Unavailable => self.required = self.required.max(count),
             Err(error) if self.census == Census::Info && error.is_unsupported_command() => {
@@ -124,6 +125,7 @@ impl Replication {
             Err(Error::Reply(text)) => return Err(Error::NoPrimary(text)),
             Err(error) => return Err(error),
         }
+
         Ok(())
     }
 
@@ -175,6 +177,7 @@ mod tests {
             Err(Error::Unreplicated { acknowledged: 1, required: 2 })
         );
         assert!(!replication.give_up_lagging_replicas());
+
         replication.lagging_since = Instant::now().checked_sub(REPLICA_GRACE);
         assert!(replication.give_up_lagging_replicas());
         replication.record_count(Value::Int(1));

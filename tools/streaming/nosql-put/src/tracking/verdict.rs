@@ -56,6 +56,7 @@ impl Tracking {
 
         let is_same_partition = old.partition == new.stamp.partition;
         let by_offset = new.stamp.offset.cmp(&old.offset).into();
+
         // A change record may have come by another partition, but always follows the snapshot.
         let has_change = !log.is_empty() && !log.starts_with("- ");
 

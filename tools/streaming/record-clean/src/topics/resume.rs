@@ -78,6 +78,7 @@ impl History<'_> {
             position.topic = topic.clone();
             positions.insert(id.partition, position);
         }
+
         Ok(positions)
     }
 
@@ -140,6 +141,7 @@ impl History<'_> {
             end = start;
             length = length.saturating_mul(2);
         }
+
         Ok(WrittenOffsets { oldest: offsets.iter().min().copied(), offsets })
     }
 
@@ -192,6 +194,7 @@ impl History<'_> {
             if self.stop.is_requested() {
                 return Err(Error::unavailable(context, self.stop.reason()));
             }
+
             match consumer.poll(POLL_TIMEOUT).context(&context)? {
                 Event::Message(message) => {
                     let Some(&end) = unread_ends.get(&message.partition()) else { continue };
@@ -206,6 +209,7 @@ impl History<'_> {
                 _ => {}
             }
         }
+
         Ok(())
     }
 

@@ -30,6 +30,7 @@ impl Processor<'_> {
         }) {
             self.require_new_group(consumer)?;
         }
+
         // A run with `--until end` may finish before `--idle` elapses, so it needs the end offsets to
         // recognize silent partitions.
         let end_offsets = if self.topics.until_end && self.topics.idle_timeout.is_some() {
@@ -40,6 +41,7 @@ impl Processor<'_> {
         } else {
             BTreeMap::new()
         };
+
         let mut positions = BTreeMap::new();
         self.last_origin = None;
         for partition in partitions {
@@ -48,6 +50,7 @@ impl Processor<'_> {
             if let Some(stored_offset) = stored_offset {
                 self.require_same_topics(partition, stored_offset)?;
             }
+
             let next_offset = stored_offset.map_or(start_offset, |stored_offset| stored_offset.offset);
             if next_offset < start_offset {
                 let reason = format!(
@@ -58,6 +61,7 @@ impl Processor<'_> {
                     "make the topic's retention.ms longer than the longest pause; another --group starts over",
                 ));
             }
+
             positions.insert(partition.clone(), next_offset);
             if partition.topic == self.parts_topic {
                 let metadata = self.parse_metadata(partition, stored_offset)?.unwrap_or(MergerMetadata {
@@ -83,6 +87,7 @@ impl Processor<'_> {
                 self.open_source(partition, next_offset, stored_offset.is_some(), &metadata, repeats)?;
             }
         }
+
         // A sole member should get all partitions. If it does not, the group has not discovered one of the
         // topics yet.
         let is_partial = partitions.len()
@@ -129,6 +134,7 @@ impl Processor<'_> {
         if !consumer.committed(&self.input_partitions).context(&context)?.is_empty() {
             return Ok(());
         }
+
         let parts_partitions: Vec<_> = (0..self.parts_partition_count)
             .map(|number| TopicPartition::new(&self.parts_topic, number))
             .collect();
@@ -145,9 +151,11 @@ impl Processor<'_> {
                 })?;
             }
         }
+
         if !has_earlier_output {
             return Ok(());
         }
+
         let reason = "the group is not new, but its offsets are gone: it paused too long (offsets.retention.minutes), or the topics were deleted and created again";
         Err(Error::invalid(context, reason)
             .hint("another --group starts over, and writes again all windows that are still in the topics"))
@@ -165,6 +173,7 @@ impl Processor<'_> {
             let reason = "the group has used other windows before, or topics with fewer partitions";
             Error::invalid(&context, reason).hint("another --group starts over")
         };
+
         if let Some(version) =
             files::unsupported_version(committed.metadata.as_bytes(), METADATA_FORMAT_VERSION)
         {
@@ -173,6 +182,7 @@ impl Processor<'_> {
             );
             return Err(Error::invalid(&context, reason).hint("use the newer release"));
         }
+
         let metadata: T = serde_json::from_str(&committed.metadata).map_err(|_| mismatch_error())?;
         if metadata.fingerprint() == self.fingerprint { Ok(Some(metadata)) } else { Err(mismatch_error()) }
     }
@@ -202,6 +212,7 @@ impl Processor<'_> {
                     "make the topic's retention.ms longer than two runs of its source",
                 );
             }
+
             merge::replay(self.connection, partition, from, range.end, &mut |message| {
                 if let Some(digest) = self.reader.digest(partition, message)? {
                     repeats.restore(message.offset(), digest);
@@ -209,6 +220,7 @@ impl Processor<'_> {
                 Ok(false)
             })?;
         }
+
         Ok(Some(repeats))
     }
 
@@ -232,6 +244,7 @@ impl Processor<'_> {
             return Err(Error::invalid(format!("reading {partition}"), reason)
                 .hint("another --group starts over; without --at-eof flush, windows stay open"));
         }
+
         let is_join = self.job.parser.joined_topic.is_some();
         let existing_task =
             self.tasks.iter().position(|task| is_join && task.sources[0].id.partition == partition.partition);
@@ -242,6 +255,7 @@ impl Processor<'_> {
             self.tasks.push(Task { stage: Stage::new(self.job, engine), sources: Vec::new() });
             self.tasks.len() - 1
         };
+
         let Task { stage, sources } = &mut self.tasks[task_index];
         let partition_index = stage.partition_index(&partition.topic, partition.partition);
         let advance_time = |stage: &mut Stage, latest: Option<i64>| {
@@ -249,6 +263,7 @@ impl Processor<'_> {
                 stage.engine.observe_time(partition_index, latest_us, &mut |_| {});
             }
         };
+
         let mut source = Source {
             id: partition.clone(),
             global_index,
@@ -270,6 +285,7 @@ impl Processor<'_> {
             max_progress_us: metadata.latest_us.unwrap_or(i64::MIN),
             repeats: None,
         };
+
         if stage.retains_rows() {
             advance_time(stage, metadata.replay_latest_us);
             source.history.push_back((metadata.replay_from, metadata.replay_latest_us, i64::MAX));
@@ -281,6 +297,7 @@ impl Processor<'_> {
             })?;
             stage.engine.drain_partials(&mut |_, _| {});
         }
+
         advance_time(stage, metadata.latest_us);
         source.order = metadata.order;
         source.earliest_us = metadata.earliest_us.or(metadata.latest_us);

@@ -42,9 +42,11 @@ impl Processor<'_> {
         let Some(newest_us) = sources().filter_map(|source| latest_us(&source)).max() else {
             return Vec::new();
         };
+
         let plan = &self.job.plan;
         let threshold_us =
             newest_us.saturating_sub(plan.windows.max_length_us().saturating_add(plan.watermark_delay_us));
+
         // A run with `--until end` does not wait for the end-of-partition event of an empty partition.
         let is_at_end = |source: &Source| {
             self.topics.until_end
@@ -104,12 +106,14 @@ impl Processor<'_> {
                 .filter(|partition| !self.mergers.contains_key(&partition.partition))
                 .cloned(),
         );
+
         if unassigned_partitions.is_empty() {
             return Ok(true);
         }
         if self.last_group_check_at.elapsed() < Duration::from_millis(200) {
             return Ok(false);
         }
+
         self.last_group_check_at = Instant::now();
         let mut positions = self.cluster.start_offsets(&unassigned_partitions).context(context)?;
         let committed_offsets = consumer.committed(&unassigned_partitions).context(context)?;
@@ -121,6 +125,7 @@ impl Processor<'_> {
                 (TopicPartition::new(&self.parts_topic, *number), merger.next_offset)
             }),
         );
+
         // Messages of open transactions count as well.
         let uncommitted_view = self.connection.cluster_uncommitted().context(context)?;
         let mut end_offsets = uncommitted_view.end_offsets(&parts_partitions).context(context)?;
@@ -143,6 +148,7 @@ impl Processor<'_> {
             .map(|(partition, range)| (partition, range.last))
             .collect();
         let partitions: Vec<_> = last_written_offsets.keys().cloned().collect();
+
         let deadline = Instant::now() + self.connection.request_timeout();
         loop {
             let end_offsets =

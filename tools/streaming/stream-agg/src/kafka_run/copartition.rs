@@ -46,9 +46,11 @@ impl CopartitionCheck {
         if !detector.is_some_and(|(_, detector)| detector.observe(key, source.partition)) {
             return Ok(());
         }
+
         let mut detected =
             self.detectors.iter().filter_map(|(topic, detector)| Some((topic, detector.detected()?)));
         let Some((topic, partitioner)) = detected.next() else { return Ok(()) };
+
         match detected.find(|(_, other)| *other != partitioner) {
             Some((other_topic, other)) => {
                 Err(refusal(&format!("{topic} is partitioned by {partitioner}, {other_topic} by {other}")))
@@ -69,6 +71,7 @@ impl CopartitionCheck {
         let bucket = usize::try_from(key_hash % REMEMBERED_KEYS as u64).unwrap_or_default();
         let own = usize::from(side == Side::Right);
         self.sightings[own][bucket] = Some(Sighting { key_hash, time_us, partition: source.partition });
+
         let is_missed_partner = |other: &Sighting| {
             other.key_hash == key_hash
                 && other.partition != source.partition

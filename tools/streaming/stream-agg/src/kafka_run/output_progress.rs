@@ -20,6 +20,7 @@ impl Processor<'_> {
             let (start_us, end_us) = merger.engine.earliest_open_window();
             merger.metadata.progress = WindowProgress { start_us, end_us };
         }
+
         let progress = |number| match self.mergers.get(&number) {
             Some(merger) => merger.metadata.progress,
             None => self.others_progress.get(&number).copied().unwrap_or_default(),

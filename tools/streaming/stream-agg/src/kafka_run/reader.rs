@@ -175,6 +175,7 @@ impl EventParser<'_> {
                 return Err(error).context(format!("reading {partition} {}", message.offset()));
             }
         };
+
         if row.len() > MAX_LINE_BYTES {
             return Ok(Err(RowError::TooLong));
         }
@@ -199,6 +200,7 @@ impl EventParser<'_> {
         let dedupe_key = self.batch.dedupe_key(event);
         let has_dedupe_key = !dedupe_key.is_empty() && !stage::has_null_field(dedupe_key);
         let is_identified = message.key().is_some() || has_dedupe_key;
+
         // The event of a join lacks the fields by which its pairs are grouped.
         if !is_identified || self.job.join_within_us.is_some() {
             return self.hasher.hash_one((message.key(), row));

@@ -87,6 +87,7 @@ impl Repeats {
             self.previous = rows;
             self.offsets.previous_start = self.offsets.current_start;
         }
+
         self.offsets.current_start = next_offset;
     }
 }
@@ -123,6 +124,7 @@ mod tests {
                     }
                 }
             }
+
             match *entry {
                 Entry::Start => repeats.start_snapshot(offset),
                 Entry::Row(row) if !repeats.observe(row) => new_rows.push(row),
@@ -130,6 +132,7 @@ mod tests {
                 Entry::End => repeats.end_snapshot(offset + 1),
             }
         }
+
         new_rows
     }
 

@@ -54,9 +54,11 @@ impl Processor<'_> {
                 quiet_partitions.push(source.id.clone());
             }
         }
+
         if quiet_partitions.is_empty() {
             return Ok(false);
         }
+
         let end_offsets = resumption.cluster.end_offsets(&quiet_partitions)?;
         let has_more =
             |id: &TopicPartition, offset: i64| end_offsets.get(id).is_some_and(|end| *end > offset);
@@ -68,11 +70,13 @@ impl Processor<'_> {
                 source.last_message_ms = now_ms();
             }
         }
+
         let is_resuming = idle_offsets.iter().any(|(id, offset)| has_more(id, *offset));
         // Producers return one by one. A run with `--until end` cannot wait for them.
         if is_resuming && idle_offsets.len() == self.input_partitions.len() && !self.topics.until_end {
             resumption.outage_ended_at = Some(Instant::now());
         }
+
         let is_after_outage =
             resumption.outage_ended_at.is_some_and(|at| at.elapsed() < resumption.idle_timeout);
         Ok(is_resuming || is_after_outage && !idle_offsets.is_empty())

@@ -204,18 +204,22 @@ impl Source {
                 ..SourceMetadata::default()
             };
         }
+
         // Drop the leading segments whose newest row has expired from the dedupe and join state.
         if let Some(last_commit) = self.history.back_mut() {
             last_commit.2 = latest_us.max(self.order.newest_us).unwrap_or(i64::MIN);
         }
+
         self.history.push_back((self.next_offset, latest_us, i64::MAX));
         let expired_before_us = stage.expired_before_us();
         while self.history.len() > 1 && self.history[0].2 < expired_before_us {
             self.history.pop_front();
         }
+
         let (replay_from, replay_latest_us, _) = self.history[0];
         let is_finished = self.is_finished;
         let last_message_ms = self.last_message_ms;
+
         SourceMetadata {
             plan: fingerprint.to_owned(),
             latest_us,
@@ -315,6 +319,7 @@ mod tests {
         );
         assert_eq!(silent_source.status_messages(None, idle), [PartsMessage::Idle(0)]);
         assert_eq!(source(100).status_messages(Some(9), idle), [PartsMessage::EventTime(0, 9)]);
+
         assert_eq!(
             Source { is_finished: true, ..silent_source }.status_messages(Some(9), idle),
             [PartsMessage::EventTime(0, i64::MAX)]

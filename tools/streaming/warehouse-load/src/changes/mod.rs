@@ -106,6 +106,7 @@ pub(crate) fn has_changes(
     let Some((commit, file)) = commits.iter().find_map(|commit| Some((commit, commit.files.first()?))) else {
         return Ok(false);
     };
+
     // The names of the columns spare most lakes the reading of a file.
     let columns = commit.schemas.get(&commit.topic).into_iter().flat_map(lake::Schema::columns);
     if !columns.clone().any(|column| ["op", "payload", DELETED_FIELD, "__op"].contains(&&*column.name))
@@ -113,6 +114,7 @@ pub(crate) fn has_changes(
     {
         return Ok(false);
     }
+
     let mut line = Vec::new();
     lake.open_rows(&commit.topic, file).and_then(|mut rows| rows.read_row(&mut line)).context(context)?;
     Ok(is_change(&line, is_column))
@@ -143,6 +145,7 @@ impl<D: Database> ChangeLoader<D> {
             let reason = "these are change records: applying them needs the key of the table";
             return Err(Error::invalid(&layout.context, reason).hint("--mode merge --key COLUMN"));
         }
+
         let mut decoder = Decoder::default();
         decoder.keep_metadata(layout.columns.iter().map(|column| &column.name));
         Ok(Self {
@@ -164,6 +167,7 @@ impl<D: Database> ChangeLoader<D> {
             self.merger.counts(self.input).rejected += 1;
             self.table.database.reject(line.number, line.bytes, line.length_bytes, error)?;
         }
+
         self.table.database.keep_substituted(line)?;
 
         let is_full = if self.holds_changes {
@@ -188,12 +192,14 @@ impl<D: Database> ChangeLoader<D> {
         if line.is_too_long() {
             return Ok(Err(RowError::whole_row("longer than 16 MiB")));
         }
+
         self.has_envelopes = self.has_envelopes || message::change::is_change(line.bytes);
         let event = if self.has_envelopes {
             self.decoder.decode(line.bytes)
         } else {
             self.decoder.decode_any(line.bytes)
         };
+
         let source = change_merge::Line { input: self.input, number: line.number, text: line.bytes.into() };
         match event {
             Err(error) => return Ok(Err(RowError::whole_row(error.to_string()))),
@@ -217,6 +223,7 @@ impl<D: Database> ChangeLoader<D> {
             }
             Ok(Some(Event::Ignored)) => self.merger.counts(self.input).unchanged += 1,
         }
+
         Ok(Ok(()))
     }
 
@@ -230,6 +237,7 @@ impl<D: Database> ChangeLoader<D> {
         if !self.has_envelopes && change.op == Op::Delete && layout.column_index(DELETED_FIELD).is_some() {
             (change.op, change.after) = (Op::Update, change.before.take());
         }
+
         let after = change.after.as_deref().unwrap_or_default();
         if let Some(marked) = self.table.database.mark_json_nulls(after, &change.json_nulls) {
             change.after = Some(marked.into());
@@ -244,6 +252,7 @@ impl<D: Database> ChangeLoader<D> {
             && lookup_columns
                 .iter()
                 .all(|name| layout.columns.is_empty() || layout.column_index(name).is_some());
+
         let (keys, rows) = if is_found_by_lookup {
             ([None, None], Vec::new())
         } else {
@@ -259,6 +268,7 @@ impl<D: Database> ChangeLoader<D> {
             let old_row = if row.is_none() || old_key != key { Some(old_key.clone().into()) } else { None };
             ([Some(key), Some(old_key)], row.into_iter().chain(old_row).collect())
         };
+
         for row in rows {
             if let Err(error) = self.table.database.check_row(&row, self.decoder.column_types())? {
                 return Ok(Err(error));
@@ -300,6 +310,7 @@ impl<D: Database> ChangeLoader<D> {
                 }
             }
         }
+
         self.flush(true)?;
         let target = self.table.database.layout().table_name();
         let load = |(index, (load_id, sha256, rows))| Load {
@@ -340,6 +351,7 @@ fn row_key(layout: &Layout, rows: [Option<&str>; 2]) -> Result<String, RowError>
             }
         });
     }
+
     let mut key = vec![b'{'];
     for (name, value) in layout.key_columns.iter().zip(fields) {
         let reason = "the change lacks this column of the key, or it is null";
@@ -355,6 +367,7 @@ fn row_key(layout: &Layout, rows: [Option<&str>; 2]) -> Result<String, RowError>
             value => key.extend_from_slice(json_text(value).as_bytes()),
         }
     }
+
     key.push(b'}');
     Ok(String::from_utf8_lossy(&key).into_owned())
 }

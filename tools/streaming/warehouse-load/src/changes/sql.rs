@@ -236,6 +236,7 @@ impl Layout {
         if self.columns.is_empty() {
             return vec![versions];
         }
+
         let mut rows = format!("DELETE FROM {target}");
         let mut remaining = format!("{target} AS t");
         if keeps_staged {
@@ -251,6 +252,7 @@ impl Layout {
                 quote_identifier(&self.versions_name())
             );
         }
+
         vec![rows.into(), versions, check_count(0, &remaining)]
     }
 
@@ -267,6 +269,7 @@ impl Layout {
             "DELETE FROM {target} USING {STAGING_TABLE} WHERE {} AND {has_key}",
             has_action(DELETE)
         ));
+
         let mut leading: Vec<_> = statements.drain(..).map(Statement::from).collect();
         let assignments = self.assignments(flag_sets);
         if !assignments.is_empty() {
@@ -279,6 +282,7 @@ impl Layout {
             };
             leading.push(Statement { sql, check: None, fallback });
         }
+
         if flag_sets.len() > MAX_INSERTS {
             statements.push(
                 self.insert(&has_action(UPSERT), |index| any_has(flag_sets, index, |flag| flag != MISSING)),
@@ -289,6 +293,7 @@ impl Layout {
             };
             statements.extend(flag_sets.iter().map(insert));
         }
+
         statements.push(format!(
             "DELETE FROM {versions} USING {STAGING_TABLE} WHERE {}.\"key\" = {STAGING_TABLE}.\"key\"",
             quote_identifier(&self.versions_name())
@@ -297,6 +302,7 @@ impl Layout {
             "INSERT INTO {versions} ({VERSION_COLUMNS}) SELECT {}, \"key\", \"version\", \"action\" FROM {STAGING_TABLE}",
             (self.literal)(&self.table_name())
         ));
+
         let staged_keys = format!(
             "{target} AS t WHERE EXISTS (SELECT 1 FROM {STAGING_TABLE} WHERE {})",
             self.has_staged_key("t")
@@ -318,6 +324,7 @@ impl Layout {
                 has_flag(index, MISSING)
             )
         };
+
         let list =
             |item: &dyn Fn(usize) -> String| (0..self.columns.len()).map(item).collect::<Vec<_>>().join(", ");
         format!(
@@ -352,6 +359,7 @@ impl Layout {
             format!("c{index} = CASE WHEN {is_copied} THEN t.{name} ELSE {STAGING_TABLE}.c{index} END")
         };
         let assignments = copied.map(assignment).collect::<Vec<_>>().join(", ");
+
         let equality = |(n, index)| format!("t.{} = {STAGING_TABLE}.b{n}", self.column(index));
         let is_base = self.key_indices().enumerate().map(equality).collect::<Vec<_>>().join(" AND ");
         if assignments.is_empty() {
@@ -367,6 +375,7 @@ impl Layout {
                 && !self.key_indices().any(|key| key == *index)
                 && any_has(flag_sets, *index, |flag| flag != MISSING)
         };
+
         let assignment = |index| {
             let name = self.column(index);
             let value = format!("{STAGING_TABLE}.c{index}");
@@ -385,6 +394,7 @@ impl Layout {
             indices.iter().map(|index| item(*index)).collect::<Vec<_>>().join(", ")
         };
         let has_identity = indices.iter().any(|index| self.columns[*index].is_identity);
+
         format!(
             "INSERT INTO {0} ({1}) {2}SELECT {3} FROM {STAGING_TABLE} WHERE {condition} \
              AND NOT EXISTS (SELECT 1 FROM {0} AS t WHERE {4})",
@@ -439,6 +449,7 @@ mod tests {
             ignores_case: false,
             literal: |_| "NULL".to_owned(),
         };
+
         let flag_sets = BTreeSet::from(["vb".to_owned(), "vm".to_owned()]);
         let statements = [layout.write(&flag_sets, 2), layout.truncate(true)].concat();
         for sql in statements.into_iter().map(|statement| statement.sql).chain([

@@ -99,6 +99,7 @@ impl<D: Database> Table<D> {
                 }
                 last_key = key;
             }
+
             if is_last_page {
                 return Ok(staged);
             }
@@ -123,6 +124,7 @@ impl<D: Database> Target for Table<D> {
         if self.state_text.is_empty() {
             return Ok(State::default());
         }
+
         let stored: Value = serde_json::from_str(&self.state_text).unwrap_or_default();
         let text = |name: &str| stored[name].as_str().unwrap_or_default();
         let state = State::from_json(text("state")).map_err(|error| self.unreadable(error))?;
@@ -131,6 +133,7 @@ impl<D: Database> Target for Table<D> {
             self.commit(None, vec![self.layout().delete_all_versions()], &State::default())?;
             return Ok(State::default());
         }
+
         self.latest = text("latest").parse().map_err(|()| self.unreadable(StateError::Damaged))?;
         Ok(state)
     }
@@ -156,6 +159,7 @@ impl<D: Database> Target for Table<D> {
             let mut staged_row = StagedRow::new(self.database.layout(), &key);
             staged_row.push_text("version", &version.to_string());
             staged_row.push_text("action", &if row.is_some() { UPSERT } else { DELETE }.to_string());
+
             if let Some(row) = row {
                 staged_row.push_columns(&row.json);
                 if let Some((base_key, columns)) = row.base.filter(|(base_key, _)| *base_key != key) {
@@ -166,8 +170,10 @@ impl<D: Database> Target for Table<D> {
                 flag_sets.insert(flags);
                 upsert_count += 1;
             }
+
             staged.push(staged_row.finish());
         }
+
         if !staged.is_empty() {
             self.commit(Some(&staged), self.layout().write(&flag_sets, upsert_count), state)?;
         }
@@ -202,6 +208,7 @@ impl<D: Database> KeyLookup for Table<D> {
                 |(identity, key): &(&str, Option<&String>)| Some(((*identity).to_owned(), (*key)?.clone()));
             return Ok(identities.iter().filter_map(assumed).collect());
         };
+
         let stage = |(identity, _): &(&str, _)| StagedRow::new(self.layout(), identity).finish();
         let staged: Vec<_> = identities.iter().map(stage).collect();
         let rows = self.database.query(Some(&staged), self.layout().select_keys(&indices))?;
@@ -218,6 +225,7 @@ impl<D: Database> KeyLookup for Table<D> {
             };
             Some(format!("{}:{value}", Value::from(&*column.name)))
         };
+
         let found = |row: Vec<Option<String>>| {
             let (identity, values) = row.split_first()?;
             let fields = layout.key_indices().zip(values).map(field).collect::<Option<Vec<_>>>()?;

@@ -45,6 +45,7 @@ pub(super) fn read(directory: &Path, status: ExitStatus) -> cli::Result<DbtBuild
             }
         }
     }
+
     build.problems.sort_by_key(|problem| problem.is_warning);
     build.problems.truncate(MAX_PROBLEMS);
 

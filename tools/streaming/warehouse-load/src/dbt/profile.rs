@@ -37,11 +37,13 @@ pub(super) fn add_to(
         ("dbname", "BAREPLANE_DBT_DATABASE", server.database.clone()),
         ("schema", "BAREPLANE_DBT_SCHEMA", schema.to_owned()),
     ];
+
     let mut output = json!({"type": "postgres", "port": first_host.port, "threads": THREADS});
     for (key, variable, value) in settings {
         output[key] = format!("{{{{ env_var('{variable}') }}}}").into();
         command.env(variable, value);
     }
+
     add_libpq_settings(command, server);
 
     let profiles = json!({NAME: {"target": NAME, "outputs": {NAME: output}}});
@@ -59,6 +61,7 @@ fn add_libpq_settings(command: &mut Command, server: &Server) {
         TlsMode::VerifyCa => "verify-ca",
         TlsMode::VerifyFull => "verify-full",
     };
+
     command.env("PGSSLMODE", mode).env("PGTARGETSESSIONATTRS", "read-write");
 
     let files = &server.tls.files;

@@ -114,6 +114,7 @@ impl Schema<'_> {
             if !self.has_table(name)? {
                 continue;
             }
+
             let key = self.key(name)?;
             let mut table =
                 json!({"name": name, "config": {"meta": {"key": key}}, "columns": self.columns(name, &key)?});
@@ -125,8 +126,10 @@ impl Schema<'_> {
                 table["config"]["freshness"] =
                     json!({"error_after": {"count": self.max_age_minutes(), "period": "minute"}});
             }
+
             tables.push(table);
         }
+
         Ok(tables)
     }
 
@@ -171,6 +174,7 @@ impl Schema<'_> {
             }
             columns.push(entry);
         }
+
         Ok(columns)
     }
 }

@@ -93,6 +93,7 @@ impl LedgerState {
         if let Some(version) = version.parse().ok().filter(|version| *version > LEDGER_VERSION) {
             return Err(unsupported_version(version));
         }
+
         let last = Cursor::parse(&last_name);
         if last.is_none() && !last_name.is_empty() {
             return Err(Error::invalid(

@@ -154,6 +154,7 @@ impl Follower<'_, '_> {
                 }
                 return Ok(answer);
             };
+
             if self.run.should_apply {
                 match self.copy.apply(&table, &step)? {
                     Outcome::Loaded(load) => self.report(&step, &load)?,

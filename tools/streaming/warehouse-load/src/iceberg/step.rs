@@ -167,6 +167,7 @@ impl<'a> Planner<'a> {
                 Error::invalid(source.context(), reason).hint("leave out the key: it follows from the lake")
             );
         }
+
         if config.needs_key && own_key.is_empty() && table_key.is_empty() {
             let reason = format!("merging needs key columns, and {} has none", source.topic);
             return Err(Error::invalid(source.context(), reason).hint("--key id"));
@@ -260,6 +261,7 @@ impl<'a> Planner<'a> {
             has_rejects: scope == Scope::Changes
                 && previous.as_ref().is_some_and(|previous| previous.has_rejects),
         };
+
         let mut key = changes.key();
         if key.is_empty() {
             key.clone_from(&self.config.key_columns);

@@ -63,6 +63,7 @@ pub(crate) fn follow(
             .map_or((warehouse.schema.clone(), &*warehouse.table), |(schema, table)| {
                 (Some(schema.to_owned()), table)
             });
+
         // The owner is the pipeline, so that a step keeps its tables under a new name.
         let mut tables = Tables::open(&Warehouse { schema, ..warehouse.clone() }, &pipeline.name, stop)?;
         let table = Some(table).filter(|name| !name.is_empty());
@@ -77,11 +78,13 @@ pub(crate) fn follow(
         };
         return follower.run(&mut tables).map(|()| Answer::Yes);
     }
+
     let stream = Stream::new(
         pipeline,
         Stream::find_capture(pipeline, sink.capture())?,
         connection.with_stop_check(move || signal.is_requested()),
     )?;
+
     let observer = &Console { metrics: Some(&args.metrics) };
     let options = FollowOptions { sink: &sink, is_bounded: args.is_bounded, stop, observer };
     capture_stream::follow(&stream, &options, || Tables::open(warehouse, &stream.name, stop))
@@ -132,6 +135,7 @@ impl Tables {
             None => super::missing_table(&session, "").context(CONTEXT)?.schema,
         };
         let quoted = quote_identifier(&schema);
+
         let owner = quote_literal(owner);
         let ledger = format!("{quoted}.bareplane_copies");
         let tables = Self {
@@ -143,6 +147,7 @@ impl Tables {
             is_in_transaction: false,
             is_in_group: false,
         };
+
         // `IF NOT EXISTS` would need the privilege to create them.
         if tables.value(&format!("pg_catalog.to_regnamespace({})", quote_literal(&quoted)))?.is_none() {
             tables.run(&format!("CREATE SCHEMA {quoted}"))?;
@@ -153,6 +158,7 @@ impl Tables {
                 tables.ledger
             ))?;
         }
+
         if !tables
             .session
             .describe_table(&format!("{}.bareplane_copies", tables.schema))
@@ -166,6 +172,7 @@ impl Tables {
                 tables.ledger
             ))?;
         }
+
         Ok(tables)
     }
 
@@ -228,6 +235,7 @@ impl Tables {
         let is_foreign = format!(
             "coalesce((SELECT capture <> {owner} FROM {ledger} WHERE name = {name}), EXISTS (SELECT FROM {target}))"
         );
+
         if exists && self.value(&is_foreign)?.as_deref() == Some("t") {
             return Err(Error::invalid(
                 CONTEXT,
@@ -257,6 +265,7 @@ impl Tables {
             .describe_table(&format!("{}.{}", self.schema, copy_name(topic)))
             .context(CONTEXT)?
             .columns;
+
         let mut actions = Vec::new();
         let mut retyped = Vec::new();
         for column in wanted {
@@ -271,6 +280,7 @@ impl Tables {
                 }
             }
         }
+
         views::without_views(&self.session, &self.target(topic), &retyped, || self.alter(topic, &actions))
     }
 
@@ -288,6 +298,7 @@ impl Tables {
         {
             return Ok(Vec::new());
         }
+
         let dropped = constraint.first().map(|name| format!("DROP CONSTRAINT {}", quote_identifier(name)));
         let freed =
             old_key.iter().map(|name| format!("ALTER COLUMN {} DROP NOT NULL", quote_identifier(name)));
@@ -316,6 +327,7 @@ impl Tables {
             self.run(&format!("ALTER TABLE {staging} RENAME TO {}", quote_identifier(&copy_name(topic))))?;
             return self.alter(topic, &self.key_actions(topic, &columns.key)?);
         }
+
         // Unlike TRUNCATE, this does not block readers.
         self.run(&format!("DELETE FROM {target}"))?;
         self.set_columns(topic, &source_columns(&columns))?;
@@ -375,6 +387,7 @@ impl Copies for Tables {
                 "the table was emptied, replaced, or written by another run",
             ));
         }
+
         if *columns != base.columns {
             let mut added = source_columns(columns);
             added.retain(|column| base.columns.type_of(&column.name).is_none());
@@ -388,6 +401,7 @@ impl Copies for Tables {
             self.replace_rows(topic)?;
             self.snapshots.remove(topic);
         }
+
         let [name, json] = [copy_name(topic), state.to_json()?].map(|text| quote_literal(&text));
         self.run(&format!(
             "INSERT INTO {} (name, capture, storage, state) VALUES ({name}, {}, {}, {json})
@@ -433,10 +447,12 @@ impl Copies for Tables {
         if times.is_empty() {
             return Ok(());
         }
+
         let rows: Vec<_> = times
             .iter()
             .map(|(topic, time_ms)| format!("({}, {time_ms})", quote_literal(&copy_name(topic))))
             .collect();
+
         self.run(&format!(
             "UPDATE {} SET fresh_at = pg_catalog.to_timestamp(time_ms / 1000.0) FROM (VALUES {}) AS times (copy, time_ms)
              WHERE name = copy AND capture = {}",

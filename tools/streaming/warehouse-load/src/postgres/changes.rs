@@ -39,6 +39,7 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
             ignores_case: false,
             literal: quote_literal,
         };
+
         let validator = RowEncoder::new(Vec::new(), Vec::new(), &[]);
         let mut database = Self {
             loader,
@@ -49,6 +50,7 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
             should_apply,
             has_warned_of_gap: false,
         };
+
         database.read_columns();
         if should_apply && !database.layout.key_columns.is_empty() {
             database.create_versions()?;
@@ -75,6 +77,7 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
                 _ => Notation::Text,
             },
         };
+
         self.layout.columns = columns.iter().map(table_column).collect();
         let generated = generated.into_iter().map(|column| column.name).collect();
         self.validator = RowEncoder::new(columns.clone(), generated, &self.layout.key_columns)
@@ -101,6 +104,7 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
                  version text NOT NULL, action text NOT NULL)"
             ))?;
         }
+
         Ok(())
     }
 
@@ -121,6 +125,7 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
                 "CREATE TEMP TABLE {STAGING_TABLE} ON COMMIT DROP AS SELECT {items} FROM {target} AS t WITH NO DATA"
             ))?;
         }
+
         let is_required = |column: &Column| column.not_null || self.layout.key_columns.contains(&column.name);
         let required =
             staging_columns.iter().filter(|(_, like)| like.is_some_and(|n| is_required(&self.columns[n])));
@@ -131,6 +136,7 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
         };
         let mut encoder = RowEncoder::new(staging_columns.into_iter().map(column).collect(), Vec::new(), &[])
             .with_substitutes(required);
+
         let context = &self.layout.context;
         let session = &self.loader.session;
         let mut copy = with_db_context(context, session.copy(&format!("COPY {STAGING_TABLE} FROM STDIN")))?;
@@ -144,6 +150,7 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
                 with_db_context(context, copy.send(std::mem::take(&mut buffer)))?;
             }
         }
+
         with_db_context(context, copy.finish())?;
         self.run(&format!("ANALYZE {STAGING_TABLE}")).map(drop)
     }
@@ -189,6 +196,7 @@ impl Database for ChangeDatabase<'_, '_> {
         if let Some(rows) = staged_rows {
             self.stage(rows)?;
         }
+
         for Statement { sql, check, fallback } in statements {
             let result = match fallback {
                 Some(fallback) => self.loader.retry_on_duplicate(
@@ -209,6 +217,7 @@ impl Database for ChangeDatabase<'_, '_> {
                 result => with_db_context(&self.layout.context, result)?,
             };
         }
+
         Ok(())
     }
 

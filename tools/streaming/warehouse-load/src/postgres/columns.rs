@@ -87,17 +87,20 @@ impl Follower {
                 .is_ok();
         let has_key =
             key.iter().all(|key| fields.iter().any(|(name, value)| name == key && *value != Value::Null));
+
         // The server would cut a longer name, so that the next run would not find the column.
         let has_valid_names =
             fields.iter().all(|(name, _)| (1..64).contains(&name.len()) && !name.contains('\0'));
         if !is_row || !has_key || !has_valid_names {
             return Vec::new();
         }
+
         let mut changes = Vec::new();
         for (name, value) in fields {
             let type_word = types.iter().find(|(column, _)| *column == name).map(|(_, type_word)| type_word);
             let declared = type_word.and_then(|type_word| declared_column(&name, type_word, value));
             let declared = declared.filter(|column| fits(column, value));
+
             match (target.columns.iter().find(|column| column.name == name), self.added.get(&name)) {
                 (None, _) => {
                     let is_placeholder = declared.is_none() && value == Value::Null;
@@ -127,6 +130,7 @@ impl Follower {
                 (Some(_), None) => {}
             }
         }
+
         changes
     }
 
@@ -166,10 +170,12 @@ impl Follower {
                 changes.iter().map(ColumnChange::action).collect::<Vec<_>>().join(", ")
             )
         };
+
         if let Some(session) = session {
             let context = format!("schema_changed: {statement}");
             with_db_context(&context, session.execute(&statement))?;
         }
+
         self.statements.push(statement);
         apply_changes(&mut target.columns, changes);
         Ok(())
@@ -195,6 +201,7 @@ pub(super) fn cell_type(column: &Column) -> Option<(String, String)> {
     if column.is_array {
         return None;
     }
+
     let type_word = match column.value_type {
         // A guess takes dates in any notation, and leaves `infinity` and amounts with a currency as text.
         ValueType::Date
@@ -299,6 +306,7 @@ fn widened(column: &Column, other: ValueType) -> Option<Column> {
     if column.is_array || !names.contains(&type_name) {
         return None;
     }
+
     // The digits before and after the point.
     let digits = |value_type| match value_type {
         Int(bytes) => Some((if bytes == 8 { 19 } else { 10 }, 0)),
@@ -335,6 +343,7 @@ mod tests {
             columns: columns.into_iter().collect(),
             is_partitioned: false,
         };
+
         let mut follower =
             Follower::new(Extent::AddAndWiden, Some(vec![("a".to_owned(), declared.to_owned())]));
         for row in rows {
@@ -356,6 +365,7 @@ mod tests {
             statements(None, "int", &[r#"{"a":"**12","b":1}"#]),
             ["CREATE TABLE s.t (a text, b numeric)"]
         );
+
         assert_eq!(
             statements(None, "timestamp", &[r#"{"a":"2026-01-01T10:00:00"}"#]),
             ["CREATE TABLE s.t (a timestamp)"]

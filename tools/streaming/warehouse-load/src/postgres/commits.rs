@@ -35,15 +35,18 @@ pub(crate) fn load(loader: &mut Loader, source: &ParquetTopic, run: &mut Run) ->
             pending.push(commit);
         }
     }
+
     if should_apply && has_changes(lake, &pending, |name| loader.has_column(name), &context)? {
         return load_changes(loader, lake, url, &pending, out, total);
     }
+
     let mut answer = Answer::Yes;
     for commit in pending {
         let identity = LoadIdentity { source: url.clone(), id: Some(commit_load_id(&commit)) };
         let mut read_rows = |on_line: &mut dyn FnMut(&Line) -> Result<(), Failure>| {
             read_commit(lake, &commit, &context, on_line)
         };
+
         if should_apply {
             let (outcome, load) = loader.apply(&identity, &mut read_rows)?;
             add_counts(total, &load);
@@ -59,6 +62,7 @@ pub(crate) fn load(loader: &mut Loader, source: &ParquetTopic, run: &mut Run) ->
             answer = Answer::No;
         }
     }
+
     Ok(answer)
 }
 
@@ -97,5 +101,6 @@ fn commit_sha256(lake: &Lake, commit: &Commit, recorded: &Load) -> Option<String
     if sha256 == recorded.sha256 {
         return Some(sha256);
     }
+
     hash_files(&|file| lake.legacy_sha256(file)).or(Some(sha256))
 }

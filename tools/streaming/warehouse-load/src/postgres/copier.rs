@@ -111,6 +111,7 @@ impl<'a> RowCopier<'a> {
             let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
             return self.reject(&row, RowError::whole_row(reason));
         }
+
         let value = if self.stores_records { None } else { super::lines::message_value(line.bytes) };
         let value = value.map_or(line.bytes, str::as_bytes);
         let payload = match self.decoder.as_mut().map_or(Ok(None), |decoder| decoder.plain_row(value)) {
@@ -118,12 +119,14 @@ impl<'a> RowCopier<'a> {
             Err(error) => return self.reject(line, RowError::whole_row(error.to_string())),
         };
         let row = &Line { bytes: payload.as_ref().map_or(value, String::as_bytes), ..*line };
+
         if self.encoder.is_none() {
             self.fit_table(row.bytes)?;
             if let Err(error) = self.start_copy(row.bytes)? {
                 return self.reject(line, error);
             }
         }
+
         let mut result = self.write_row(row)?;
         if result.is_err() && self.fit_table(row.bytes)? {
             result = self.write_row(row)?;
@@ -146,10 +149,12 @@ impl<'a> RowCopier<'a> {
         if self.follower.declared.is_none() && types.is_empty() || message::change::read(row).is_some() {
             return Ok(false);
         }
+
         let changes = self.follower.fit(self.target, self.key_columns, row, types);
         if changes.is_empty() {
             return Ok(false);
         }
+
         self.finish_copy()?;
         self.follower.alter(
             self.should_send.then_some(self.session),
@@ -157,9 +162,11 @@ impl<'a> RowCopier<'a> {
             self.key_columns,
             &changes,
         )?;
+
         let (Some(sql), Some(encoder)) = (&mut self.sql, &mut self.encoder) else { return Ok(true) };
         let mut columns = sql.columns().to_vec();
         apply_changes(&mut columns, &changes);
+
         let is_loaded =
             |change: &&ColumnChange| columns.iter().any(|column| column.name == change.column().name);
         if self.should_send && self.is_staged {
@@ -170,6 +177,7 @@ impl<'a> RowCopier<'a> {
                 )?;
             }
         }
+
         encoder.set_columns(columns.clone());
         sql.set_columns(columns);
         if self.should_send {
@@ -193,6 +201,7 @@ impl<'a> RowCopier<'a> {
                     self.buffer.push(b'\t');
                     encoder.write_original(line.bytes, &mut self.buffer);
                 }
+
                 self.buffer.push(b'\n');
                 if self.buffer.len() >= COPY_CHUNK_BYTES {
                     self.send_buffer()?;
@@ -204,6 +213,7 @@ impl<'a> RowCopier<'a> {
                 return Ok(Err(error));
             }
         }
+
         Ok(Ok(()))
     }
 
@@ -222,6 +232,7 @@ impl<'a> RowCopier<'a> {
                 "no table can be created for this row: it lacks the key, or a name is empty or too long";
             return Ok(Err(RowError::whole_row(reason)));
         }
+
         let columns = self.target.columns.iter();
         let columns = columns.filter(|column| !column.is_generated);
         let is_merge = !self.key_columns.is_empty();
@@ -231,11 +242,13 @@ impl<'a> RowCopier<'a> {
         if columns.is_empty() {
             return Err(Error::invalid(&self.context, "no field of the first row is a column"));
         }
+
         if let Some(key) =
             self.key_columns.iter().find(|key| !columns.iter().any(|column| column.name == **key))
         {
             return Err(Error::invalid(&self.context, format!("key {key}: the database computes it")));
         }
+
         let sql = Statements::new(self.target, self.ledger, columns, self.key_columns);
         if self.should_send {
             if self.is_staged {
@@ -243,6 +256,7 @@ impl<'a> RowCopier<'a> {
             }
             self.copy = Some(with_db_context(&self.context, self.session.copy(&sql.copy(self.is_staged)))?);
         }
+
         let generated_columns = self.target.columns.iter().filter(|column| column.is_generated);
         let generated_columns = generated_columns.map(|column| column.name.clone()).collect();
         let encoder = RowEncoder::new(sql.columns().to_vec(), generated_columns, self.key_columns)
@@ -342,6 +356,7 @@ pub(super) fn reject(
     if rejects.is_enabled() {
         return rejects.write(&error.into_reject(line.number, line.bytes, line.length_bytes));
     }
+
     let location = match &error.field {
         Some(field) => format!("{context}: line {}: {field}", line.number),
         None => format!("{context}: line {}", line.number),

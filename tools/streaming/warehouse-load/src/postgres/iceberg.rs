@@ -52,6 +52,7 @@ impl LakeCopy for Loader<'_> {
         if step.scope == Scope::Changes && step.changes.removed_rows() > 0 {
             sql.push(format!("DELETE FROM {}", self.removed_rows(summary.sql.is_some())));
         }
+
         sql.extend(summary.sql.iter().flat_map(|statements| statements.plan(summary.is_staged)));
 
         Ok(LoadPlan {

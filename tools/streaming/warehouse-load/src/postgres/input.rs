@@ -29,6 +29,7 @@ pub(crate) fn read_lines<E: From<Error>>(
             break;
         }
     }
+
     if let Some(line) = lines.unterminated_line()
         && !line.bytes.trim_ascii().is_empty()
     {

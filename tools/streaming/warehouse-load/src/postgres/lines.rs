@@ -81,6 +81,7 @@ impl FlattenedFilter {
             is_marked |= self.markers.contains(&name) || is_unavailable(value);
             has_payload |= name == "payload" && self.applies_payloads;
         });
+
         let is_change = || Decoder::default().decode(line) != Ok(None);
         result.is_ok()
             && (self.applies_messages && is_message(line) || (is_marked || has_payload) && is_change())
@@ -149,11 +150,13 @@ impl Remainder {
             let (load, is_complete) = loader.merge_rows(&context, summary)?;
             total = is_complete.then_some(load).ok_or(Failure::CountsDiffer)?;
         }
+
         self.file.rewind().context(Self::CONTEXT)?;
         let mut changes = change_loader(loader, identity, should_apply)?;
         read_lines(self.file.get_ref(), Self::CONTEXT, &mut |line| {
             changes.push_line(&Line { number: line.number + self.first_number - 1, ..*line })
         })?;
+
         let (load, statements) = finish_changes(changes)?;
         add_counts(&mut total, &load);
         Ok(Content::Changes(total, statements))
@@ -177,6 +180,7 @@ impl<'a, 'b> Sink<'a, 'b> {
         {
             batch.check_follows(held_number, &format!("loading {batch} into {}", loader.table_name()))?;
         }
+
         Ok(Self::Changes(Box::new(change_loader(loader, identity, should_apply)?)))
     }
 
@@ -231,11 +235,13 @@ fn read_first_kind(
         let decides = || {
             held_lines.len() == MAX_UNDECIDED_LINES || ndjson::for_each_field(line.bytes, |_, _| ()).is_ok()
         };
+
         // Without --reject, the first bad line ends the run.
         if let Some(loader) = loader.take_if(|loader| !loader.rejects.is_enabled() || decides()) {
             sink.insert(Sink::new(loader, identity, line.bytes, should_apply)?)
                 .push_held_lines(&mut held_lines)?;
         }
+
         let Some(sink) = &mut sink else {
             held_lines.push((line.bytes.to_vec(), line.number, line.length_bytes));
             return Ok(());
@@ -246,17 +252,20 @@ fn read_first_kind(
         {
             remainder = Some(Remainder::new(line.number)?);
         }
+
         match &mut remainder {
             Some(remainder) => Ok(remainder.push_line(line)?),
             None => sink.push_line(line),
         }
     })?;
+
     let mut sink = match (sink, loader) {
         (Some(sink), _) => sink,
         (None, Some(loader)) => Sink::new(loader, identity, b"", should_apply)?,
         (None, None) => unreachable!("the loader is taken only for a sink"),
     };
     sink.push_held_lines(&mut held_lines)?;
+
     let content = match sink {
         Sink::Rows(copier) => Content::Rows(copier.finish()?),
         Sink::Changes(changes) => {

@@ -78,6 +78,7 @@ impl Loader<'_> {
         if self.target.columns.is_empty() {
             return Ok(());
         }
+
         let context = format!("looking at {}", self.table_name());
         for name in &self.key_columns {
             if !self.has_column(name) {
@@ -86,6 +87,7 @@ impl Loader<'_> {
                     .hint(format!("there are: {}", column_names.join(", "))));
             }
         }
+
         if !self.key_columns.is_empty() && !self.has_unique_index()? {
             let key_list = self.key_columns.join(", ");
             return Err(Error::invalid(
@@ -163,10 +165,12 @@ impl Loader<'_> {
         if self.loss != Some(Loss::Some) || !self.key_columns.is_empty() {
             return Ok(());
         }
+
         let error = lacks_rows_error(&self.table_name());
         if !cli::accepts_gaps() {
             return Err(error);
         }
+
         cli::verbose(error.to_string());
         self.loss = None;
         Ok(())
@@ -198,6 +202,7 @@ impl Loader<'_> {
         else {
             return Ok(());
         };
+
         let context = "upgrading the ledger";
         with_db_context(context, self.session.begin())?;
         let alter_result = self
@@ -220,6 +225,7 @@ impl Loader<'_> {
         if self.loss.is_some() || self.ledger_columns()?.is_empty() {
             return Ok(None);
         }
+
         let rows =
             with_db_context(context, self.session.query(&self.sql(Vec::new()).select_ledger_entry(id)))?;
         let Some(row) = rows.first() else { return Ok(None) };
@@ -228,6 +234,7 @@ impl Loader<'_> {
         if count_at(7) > LEDGER_VERSION {
             return Err(unsupported_version(count_at(7)));
         }
+
         Ok(Some(with_deleted(Load {
             target: self.table_name(),
             load_id: id.to_owned(),
@@ -261,6 +268,7 @@ impl Loader<'_> {
             }
             Content::Changes(load, statements) => (load.rows, load.rejected, statements),
         };
+
         let sql = [std::mem::take(&mut self.follower.statements), statements].concat();
         Ok(LoadPlan {
             target: self.table_name(),
@@ -287,6 +295,7 @@ impl Loader<'_> {
             with_db_context(&context, self.session.roll_back())?;
             return Ok((Answer::Yes, recorded_load));
         }
+
         let (content, sha256) = match lines::read(self, identity, read_rows, true) {
             Ok(result) => result,
             Err(failure) => return self.abandon(&context, failure).map(|()| (Answer::No, Load::default())),
@@ -298,6 +307,7 @@ impl Loader<'_> {
             with_db_context(&context, self.session.roll_back())?;
             return Ok((Answer::Yes, recorded_load));
         }
+
         let target = self.table_name();
         let source = identity.source.clone();
         let (load, is_complete) = match content {
@@ -319,11 +329,13 @@ impl Loader<'_> {
     ) -> cli::Result<Option<Vec<Load>>> {
         let context = format!("loading {url} into {}", self.table_name());
         self.begin(&context)?;
+
         // Another run may have loaded commits while this one waited for the lock. It took them in the same order.
         if let Some(recorded_load) = self.find_load(url, &commit_load_id(&commits[0]))? {
             with_db_context(&context, self.session.roll_back())?;
             return Ok(Some(vec![recorded_load]));
         }
+
         let mut changes = ChangeLoader::new(ChangeDatabase::new(self, url, true)?, true)?;
         match changes.load_commits(lake, url, commits) {
             Ok(loads) => Ok(if self.commit(&context, &loads)? { Some(loads) } else { None }),
@@ -367,6 +379,7 @@ impl Loader<'_> {
         if let Some(sql) = &sql {
             self.move_to_target(context, sql, is_staged, copied_rows, &mut load)?;
         }
+
         let incomplete_rows = load.rejected - rejected;
         let accounted_rows =
             load.inserted + load.updated + load.unchanged + load.superseded + incomplete_rows;
@@ -377,6 +390,7 @@ impl Loader<'_> {
                 "{context}: counts differ: {sent_rows} rows sent, {copied_rows} copied, {accounted_rows} in the table; nothing was loaded"
             ));
         }
+
         Ok((load, is_complete))
     }
 
@@ -391,6 +405,7 @@ impl Loader<'_> {
             ));
             return Ok(false);
         }
+
         self.rejects.sync()?;
         let ledger_sql = self.sql(Vec::new());
         if self.ledger_columns()?.is_empty() {
@@ -400,6 +415,7 @@ impl Loader<'_> {
         for load in loads {
             self.execute(context, &ledger_sql.insert_ledger_entry(load))?;
         }
+
         with_db_context(context, self.session.commit())?;
         if self.loss.take().is_some() {
             warn_forgotten(&self.table_name());
@@ -410,6 +426,7 @@ impl Loader<'_> {
         for statement in self.follower.statements.drain(..) {
             cli::warn(format!("following the source: {statement}"));
         }
+
         Ok(true)
     }
 
@@ -426,6 +443,7 @@ impl Loader<'_> {
             load.inserted = if is_staged { self.execute(context, &sql.append())? } else { copied };
             return Ok(());
         }
+
         self.execute(context, &Statements::analyze_staging())?;
         let source_key = self.source_key.as_deref().unwrap_or_default();
         if self.has_outdated_key
@@ -434,6 +452,7 @@ impl Loader<'_> {
         {
             return Err(key_error(context.to_owned(), &KeyError::collision(&self.key_columns, source_key)));
         }
+
         let duplicate_count = sql
             .count_partial_duplicates()
             .map(|query| self.query_counts::<1>(context, &query))
@@ -443,10 +462,12 @@ impl Loader<'_> {
                 self.execute(context, &statement)?;
             }
         }
+
         load.superseded = self.execute(context, &sql.delete_superseded())?;
         if let Some(fill_statement) = sql.fill_from_target() {
             self.execute(context, &fill_statement)?;
         }
+
         let incomplete_rows = self.reject_incomplete_rows(context, sql)?;
         load.rejected += incomplete_rows;
         let staged_rows = copied.saturating_sub(load.superseded + incomplete_rows);
@@ -461,6 +482,7 @@ impl Loader<'_> {
         } else {
             merge(0)
         };
+
         let (replaced_rows, counts) = with_db_context(context, result)?;
         let [mut inserted, mut updated] = parse_counts(&counts);
         let [missing_keys] = self.query_counts(context, &sql.count_missing_keys())?;
@@ -470,6 +492,7 @@ impl Loader<'_> {
             inserted = rows_in_table.saturating_sub(existing_keys).min(affected_rows);
             updated = affected_rows - inserted;
         }
+
         updated += replaced_rows;
         load.inserted = inserted;
         load.updated = updated;
@@ -495,6 +518,7 @@ impl Loader<'_> {
             let error = RowError::field(field, "null", NOT_NULL_MESSAGE);
             self.rejects.write(&error.into_reject(line, original_row, original_row.len() as u64))?;
         }
+
         Ok(rows.len() as u64)
     }
 

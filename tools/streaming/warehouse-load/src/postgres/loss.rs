@@ -119,6 +119,7 @@ impl Loader<'_> {
         if !self.has_table(&ledger)? || !self.holds(&format!("EXISTS (SELECT FROM {loads})"))? {
             return Ok(None);
         }
+
         let follows_changes = self.can_read(&self.qualified(&self.versions_name()))?
             && self.holds(&format!(
                 "EXISTS (SELECT FROM {versions} AND key = {})",
@@ -129,6 +130,7 @@ impl Loader<'_> {
         } else {
             format!("SELECT sum(inserted) FROM {loads}")
         };
+
         let had_rows = if follows_changes {
             format!("EXISTS (SELECT FROM {versions} AND action = 'u')")
         } else {
@@ -138,6 +140,7 @@ impl Loader<'_> {
         if self.target.columns.is_empty() {
             return loss_of_all();
         }
+
         let was_altered = self.was_altered()?;
         // Plain rows that were deleted stay loaded: the table may be a queue, or keep them for a limited time.
         if !was_altered && !follows_changes || !self.can_read(&table)? {
@@ -146,9 +149,11 @@ impl Loader<'_> {
         if !self.has_rows()? {
             return loss_of_all();
         }
+
         if !was_altered {
             return Ok(None);
         }
+
         let lacks_rows = self.was_replaced()?
             && self.holds(&format!("(SELECT count(*) FROM {table}) < ({expected_rows})"))?;
         Ok((lacks_rows || follows_changes && Sample::differs(self)?).then_some(Loss::Some))
@@ -176,18 +181,22 @@ impl Loader<'_> {
         if self.loss.is_some() {
             return Ok(Some(0));
         }
+
         let prefix = format!("batch:{}-", batch.stream);
         if self.read_ledger_entry(&format!("{prefix}{}", batch.previous_number()))?.is_some() {
             return Ok(None);
         }
+
         let query = format!(
             "SELECT max(substring(load_id FROM '[0-9]+$')::numeric) FROM {} AND starts_with(load_id, {})",
             self.own_rows(self.ledger),
             quote_literal(&prefix)
         );
+
         let has_ledger = self.has_table(&self.qualified(self.ledger))?;
         let rows =
             if has_ledger { with_db_context(CONTEXT, self.session.query(&query))? } else { Vec::new() };
+
         Ok(match rows.concat().pop().flatten().and_then(|number| number.parse().ok()) {
             Some(number) => Some(number).filter(|number| *number < batch.previous_number()),
             None => {

@@ -128,6 +128,7 @@ pub(crate) fn load(
         }
         result => result,
     };
+
     let target = with_db_context(&table_context(config), target)?;
 
     let rejects = if run.should_apply {
@@ -138,16 +139,19 @@ pub(crate) fn load(
     let mut loader =
         Loader { source_key, has_outdated_key, ..new_loader(session, config, target, args, rejects, stop) };
     loader.follower.declared = declared.map(|declared| declared.columns);
+
     loader.check_key()?;
     if run.should_apply {
         loader.upgrade_ledger()?;
     }
+
     loader.check_ledger()?;
 
     // A parent command such as `db-extract --into` resends the entire batch until this command succeeds.
     if *input == Input::Stdin && args.load_id.is_none() {
         loader.batch = BatchId::current()?;
     }
+
     let load_id =
         args.load_id.clone().or_else(|| loader.batch.as_ref().map(|batch| format!("batch:{batch}")));
     let cell_types = loader.target.columns.iter().filter_map(columns::cell_type).collect();
@@ -221,6 +225,7 @@ fn load_input(
     let context = format!("reading {input}");
     let initial_sha256 = if identity.id.is_none() { source.hash_file(&context)? } else { None };
     identity.id = identity.id.or_else(|| initial_sha256.as_deref().map(input::content_load_id));
+
     let recorded_load = match &identity.id {
         Some(id) => loader.find_load(&identity.source, id)?,
         None => None,
@@ -239,6 +244,7 @@ fn load_input(
                 Error::invalid(context, reason).hint(format!("then {}, now {actual_sha256}", load.sha256))
             );
         }
+
         (Answer::Yes, load)
     } else {
         let mut read_rows = |on_line: &mut dyn FnMut(&ndjson::Line) -> Result<(), Failure>| {
@@ -249,6 +255,7 @@ fn load_input(
             }
             Ok(input::require_unchanged(initial_sha256.as_deref(), actual_sha256, &context)?)
         };
+
         if !should_apply {
             let plan = loader.plan(&identity, &mut read_rows)?;
             out.emit(&plan)?;
@@ -257,6 +264,7 @@ fn load_input(
         }
         loader.apply(&identity, &mut read_rows)?
     };
+
     if should_apply && answer == Answer::Yes {
         // Repeating an explicit load ID is deliberate. Rows that merely have the same hash may be new, so
         // warn.
@@ -268,5 +276,6 @@ fn load_input(
         }
         out.emit(&load)?;
     }
+
     Ok((answer, load))
 }

@@ -142,6 +142,7 @@ impl RowEncoder {
                 _ => (0..self.columns.len() + self.generated_columns.len())
                     .find(|index| self.column_name(*index) == Some(&*name)),
             };
+
             if let Some(column_index) = column_index {
                 if self.field_columns.len() <= index {
                     self.field_columns.resize(index + 1, 0);
@@ -154,8 +155,10 @@ impl RowEncoder {
             } else if unknown_field.is_none() {
                 unknown_field = Some(name.into_owned());
             }
+
             index += 1;
         });
+
         parse_result.map_err(|error| RowError::whole_row(error.to_string()))?;
         match unknown_field {
             None => Ok(()),
@@ -172,6 +175,7 @@ impl RowEncoder {
             if index > 0 {
                 out.push(b'\t');
             }
+
             let field_error = |rule, reason: String| RowError::field(&column.name, rule, reason);
             if column.value_type == ValueType::Json
                 && matches!(value, Value::Text(_))
@@ -182,6 +186,7 @@ impl RowEncoder {
                     .map_err(|reason| field_error("type", reason))?;
                 continue;
             }
+
             if matches!(value, Value::Missing | Value::Null) {
                 if self.is_key[index] {
                     return Err(field_error("key", "the key is null".to_owned()));
@@ -196,6 +201,7 @@ impl RowEncoder {
                 out.extend_from_slice(COPY_NULL);
                 continue;
             }
+
             let start = out.len();
             if let Err(reason) = write_value(column, *value, out) {
                 out.truncate(start);
@@ -208,6 +214,7 @@ impl RowEncoder {
                 self.substitutions.insert((column.name.clone(), reason));
             }
         }
+
         if self.is_merge {
             for (is_present, value) in self.ever_present.iter_mut().zip(values) {
                 *is_present |= !matches!(value, Value::Missing);
@@ -299,6 +306,7 @@ mod tests {
         ] {
             assert_eq!(encode_as("some[]", column_type, json).as_deref(), Ok(expected), "{json}");
         }
+
         assert!(encode_as("numeric(4,1)[]", ValueType::Decimal(Some((4, 1))), "[1.25]").is_err());
         assert!(encode_as("integer[]", ValueType::Int(4), "7").is_err());
     }
@@ -329,6 +337,7 @@ mod tests {
             assert!(encode(column_type, exact).is_ok(), "{exact}: {:?}", encode(column_type, exact));
             assert!(encode(column_type, lossy).is_err(), "{lossy}");
         }
+
         assert_eq!(encode(ValueType::Money(2, ','), "1e1").as_deref(), Ok("10,00"));
     }
 
@@ -356,6 +365,7 @@ mod tests {
             encoder.write_missing_columns(&mut out);
             Ok::<_, String>((String::from_utf8(out).unwrap(), encoder.is_missing_required))
         };
+
         assert_eq!(
             encode_row(r#"{"id":"1","sum":7,"x":null,"must":"m"}"#),
             Ok(("1\t\\N\tm \\N".to_owned(), false))
@@ -431,6 +441,7 @@ mod tests {
                 .map(|()| String::from_utf8(out).unwrap())
                 .map_err(|error| (error.field.unwrap_or_default(), error.rule))
         };
+
         assert_eq!(encode_row(r#"{"id":1,"x":"a","must":"m"}"#).as_deref(), Ok("1\ta\tm"));
         assert_eq!(encode_row(r#"{"must":"m","id":2}"#).as_deref(), Ok("2\t\\N\tm"));
         assert_eq!(encode_row(r#"{"\u0069d":3,"must":"m"}"#).as_deref(), Ok("3\t\\N\tm"));

@@ -41,10 +41,12 @@ impl Sample {
                 .map(|(column, digest)| (column.name.clone(), column.sql_type.clone(), digest))
                 .collect();
         }
+
         let versions = loader.qualified(&loader.versions_name());
         let name = quote_literal(&row_name(loader));
         let text = quote_literal(&serde_json::to_string(&sample).unwrap_or_default());
         query(loader, &format!("DELETE FROM {versions} WHERE key = {name}"))?;
+
         query(
             loader,
             &format!(
@@ -65,6 +67,7 @@ impl Sample {
         if !sample.has_rows {
             return loader.has_rows();
         }
+
         let unaltered = |(name, sql_type, digest): &(String, String, Option<String>)| {
             let mut columns = loader.target.columns.iter();
             Some((
@@ -73,6 +76,7 @@ impl Sample {
             ))
         };
         let (columns, digests): (Vec<_>, Vec<_>) = sample.columns.iter().filter_map(unaltered).unzip();
+
         // An integer has the same text in a wider column.
         let is_comparable = |name: &String| {
             let is_integer = |column: &Column| matches!(column.value_type, database::load::ValueType::Int(_));
@@ -83,6 +87,7 @@ impl Sample {
         if columns.is_empty() || sample.keys.is_empty() || !sample.key_columns.iter().all(is_comparable) {
             return Ok(false);
         }
+
         let keys = sample.keys.iter().map(|key| quote_literal(key)).collect::<Vec<_>>().join(", ");
         let condition = format!("ROW({})::text IN ({keys})", sample.key_list());
         Ok(sample.digests(loader, &columns, &condition)? != digests)

@@ -224,6 +224,7 @@ impl Statements {
                 format!("{name} = CASE WHEN {number} = ANY (s.{missing}) THEN t.{name} ELSE s.{name} END")
             })
             .collect();
+
         let select_items: Vec<_> =
             self.partly_missing_columns().map(|(name, _)| format!(", t.{name}")).collect();
         let keys: Vec<_> =
@@ -342,6 +343,7 @@ impl Statements {
                     .collect::<Vec<_>>();
                 format!("ROW({})", values.join(", "))
             };
+
             format!(
                 "DO UPDATE SET {} WHERE {} IS DISTINCT FROM {}",
                 assignments.collect::<Vec<_>>().join(", "),
@@ -349,10 +351,12 @@ impl Statements {
                 row_expression("excluded")
             )
         };
+
         let column_list: Vec<_> =
             self.loaded_columns().map(|column| quote_identifier(&column.name)).collect();
         let column_list = column_list.join(", ");
         let keys = self.key_list();
+
         // Up to version 15, a statement on a partitioned table cannot return `xmax`.
         let is_inserted = if self.is_partitioned { "true" } else { "t.xmax = 0" };
         format!(
@@ -376,6 +380,7 @@ impl Statements {
         let row = |alias| {
             list(&|column| if is_updated(column) { Some(comparable_expression(alias, column)) } else { None })
         };
+
         format!(
             "WITH o AS (DELETE FROM {0} t USING {STAGING_TABLE} s WHERE {1} AND ROW({2}) IS DISTINCT FROM ROW({3}) RETURNING t.*) \
              INSERT INTO {0} ({4}) OVERRIDING SYSTEM VALUE SELECT {5} FROM o JOIN {STAGING_TABLE} s ON {6} ORDER BY pg_catalog.random()",
@@ -458,6 +463,7 @@ impl Statements {
         if is_staged {
             statements.push(self.create_staging());
         }
+
         statements.push(self.copy(is_staged));
         if !self.key_columns.is_empty() {
             statements.push(Self::analyze_staging());
@@ -473,6 +479,7 @@ impl Statements {
         } else if is_staged {
             statements.push(self.append());
         }
+
         statements
     }
 

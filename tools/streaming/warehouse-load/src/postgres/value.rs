@@ -71,6 +71,7 @@ fn write_array(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), St
         if index > 0 {
             out.push(b',');
         }
+
         match value {
             Value::Missing | Value::Null => out.extend_from_slice(b"NULL"),
             Value::Array(items) if column.value_type != ValueType::Json => write_array(column, items, out)?,
@@ -83,6 +84,7 @@ fn write_array(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), St
             }
         }
     }
+
     out.push(b'}');
     Ok(())
 }
@@ -221,6 +223,7 @@ fn write_scalar(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), 
         (ValueType::Other, Value::Text(text)) => return escape(&text.decode(), out),
         (_, value) => return Err(type_mismatch(column, value.type_name())),
     }
+
     Ok(())
 }
 
@@ -318,6 +321,7 @@ fn write_time_of_day(
     if !zone.is_empty() && !has_zone {
         return Err("the column has no time zone, but this value has one".to_owned());
     }
+
     if time::fraction_digits(text) > usize::from(digits) {
         return Err(precision_loss(column));
     }
@@ -346,6 +350,7 @@ fn write_timestamp(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -
     if is_infinite(text) {
         return escape(text, out);
     }
+
     let text = &*with_era(text.into());
     if let Some(moved) = in_four_digit_year(text) {
         write_timestamp(column, &moved, digits, &mut Vec::new())?;
@@ -354,15 +359,18 @@ fn write_timestamp(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -
     if time::has_submicrosecond_digits(text) {
         return Err("finer than a microsecond".to_owned());
     }
+
     if digits < 6 && time::fraction_digits(text) > usize::from(digits) {
         return Err(precision_loss(column));
     }
+
     let micros = time::parse_micros(text)
         .filter(|_| !text.starts_with("0000"))
         .ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())?;
     if matches!(column.value_type, ValueType::Timestamp(_)) && !time::is_utc(text) {
         return Err("the column has no time zone, and this value is not UTC".to_owned());
     }
+
     let mut rfc3339_text = String::new();
     time::write_rfc3339(micros, &mut rfc3339_text);
     out.extend_from_slice(rfc3339_text.as_bytes());
@@ -404,6 +412,7 @@ pub(super) fn escape(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
         out.extend_from_slice(bytes);
         return Ok(());
     }
+
     for byte in bytes {
         match byte {
             b'\\' => out.extend_from_slice(b"\\\\"),
@@ -414,5 +423,6 @@ pub(super) fn escape(text: &str, out: &mut Vec<u8>) -> Result<(), String> {
             byte => out.push(*byte),
         }
     }
+
     Ok(())
 }

@@ -78,6 +78,7 @@ impl DataApiClient {
         let AwsConnection { options, max_attempts } = aws_connection;
         let service = Service::new(REDSHIFT_DATA, options)?;
         let since_epoch = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
+
         Ok(Self {
             service,
             connection_fields: endpoint.connection_fields(),
@@ -102,9 +103,11 @@ impl DataApiClient {
                 "BatchExecuteStatement"
             }
         };
+
         self.submission_count += 1;
         let token = Sha256::digest(format!("{} {}", self.run_id, self.submission_count));
         body["ClientToken"] = json!(data_encoding::HEXLOWER.encode(&token));
+
         let response = self.call(context, operation, &body)?;
         let statement_id = aws::parse_field(operation, &response, "Id").context(context)?;
         self.wait_for_statement(context, statement_id)
@@ -152,6 +155,7 @@ impl DataApiClient {
                 _ if self.stop.is_requested() => return self.cancel(context, id),
                 _ => {}
             }
+
             self.stop.sleep(poll_interval);
             poll_interval = (poll_interval * 3 / 2).min(Duration::from_secs(2));
         }
@@ -171,6 +175,7 @@ impl DataApiClient {
                 _ => {}
             }
         }
+
         Err(Error::unavailable(context, self.stop.reason())
             .hint("the statement may still be running; the next run checks"))
     }
@@ -272,9 +277,11 @@ mod tests {
                 query_id: Some(9)
             }
         );
+
         assert!(!failure.is_transient());
         let conflict_response = json!({"Status": "FAILED", "Error": "ERROR: 1023 DETAIL: Serializable isolation violation on table"});
         assert!(parse(conflict_response).is_transient());
+
         let quoted_keyword =
             json!({"Status": "FAILED", "Error": "ERROR: column \"connection\" does not exist"});
         assert!(!parse(quoted_keyword).is_transient());

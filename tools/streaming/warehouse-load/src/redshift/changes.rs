@@ -51,6 +51,7 @@ impl<'a> ChangeDatabase<'a> {
                 _ => Notation::Bare,
             },
         };
+
         let layout = Layout {
             context: context.clone(),
             schema: sql.schema.clone(),
@@ -63,9 +64,11 @@ impl<'a> ChangeDatabase<'a> {
             ignores_case: true,
             literal: sql::literal,
         };
+
         if let Some(key) = sql.key_columns.iter().find(|key| layout.column_index(key).is_none()) {
             return Err(Error::invalid(context, format!("key {key}: a column of its type cannot be loaded")));
         }
+
         let staging_column = |(name, like): (String, Option<usize>)| {
             let (column, data_type) = match like {
                 Some(index) => (columns[index].0.clone(), columns[index].1),
@@ -88,6 +91,7 @@ impl<'a> ChangeDatabase<'a> {
         if !self.api.query(context, self.sql.select_table(&name))?.is_empty() {
             return Ok(());
         }
+
         let statement = format!(
             "CREATE TABLE IF NOT EXISTS {} (\"target\" VARCHAR(512) NOT NULL, \"key\" VARCHAR(8192) NOT NULL, \
              \"version\" VARCHAR(16384) NOT NULL, \"action\" VARCHAR(1) NOT NULL)",
@@ -106,6 +110,7 @@ impl<'a> ChangeDatabase<'a> {
         if count == rows.len() as u64 {
             return Ok(file);
         }
+
         let is_valid = |row: &str| self.encoder.encode([row.as_bytes()]).is_ok_and(|(_, count)| count == 1);
         let mut suspects = rows;
         while suspects.len() > 1 {
@@ -113,6 +118,7 @@ impl<'a> ChangeDatabase<'a> {
             let (_, count) = self.encoder.encode(first.iter().map(String::as_bytes)).context(context)?;
             suspects = if count < first.len() as u64 { first } else { second };
         }
+
         let mut key = String::new();
         let mut column = String::new();
         let _ = ndjson::for_each_field(suspects[0].as_bytes(), |name, value| {
@@ -124,6 +130,7 @@ impl<'a> ChangeDatabase<'a> {
                 _ => {}
             }
         });
+
         Err(Error::invalid(
             context,
             format!("{column}: schema_changed: the value in {key} does not fit the column"),
@@ -140,6 +147,7 @@ impl<'a> ChangeDatabase<'a> {
             list(&|mapping, name| format!("{} AS {name}", mapping.conversion.as_ref().unwrap_or(&name)));
         let count_check =
             assertion(&format!("COUNT(*) = {row_count}"), "CAST(COUNT(*) AS VARCHAR) || ' rows'", RAW_TABLE);
+
         vec![
             format!("CREATE TEMP TABLE {RAW_TABLE} ({definitions})").into(),
             self.sql.copy(&format!("{}/{manifest}", self.url.trim_end_matches('/'))).into(),
@@ -169,22 +177,26 @@ impl<'a> ChangeDatabase<'a> {
                 (format!("{name}.rows"), file),
                 (format!("{name}.manifest"), manifest.to_string().into_bytes()),
             ];
+
             files
                 .iter()
                 .try_for_each(|(name, content)| self.lake.write_metadata_file(name, content))
                 .context(&context)?;
             all_statements.extend(self.staging_statements(&files[1].0, rows.len()));
         }
+
         all_statements.extend_from_slice(statements);
         let sql: Vec<_> = all_statements.iter().map(|statement| statement.sql.clone()).collect();
         let outcome = self.api.execute(&context, &sql)?;
         files.iter().try_for_each(|(name, _)| self.lake.remove_metadata_file(name)).context(&context)?;
+
         let failure = match outcome {
             StatementOutcome::Finished(id) if sql.len() == 1 => return Ok(id),
             StatementOutcome::Finished(id) => return Ok(format!("{id}:{}", sql.len())),
             StatementOutcome::Failed(failure) => failure,
         };
         let check = failure.statement_index.and_then(|index| all_statements.get(index)?.check);
+
         Err(match check.filter(|_| !failure.is_transient()) {
             Some(Check::Counts) => Failure::CountsDiffer,
             Some(Check::SameState) => {

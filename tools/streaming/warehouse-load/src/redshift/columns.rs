@@ -42,6 +42,7 @@ pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<Colum
             errors.push(format!("{}: schema_changed: the table has no such column to load", column.name));
             continue;
         };
+
         if let Some(mapping) = map_column(column.data_type, target) {
             mappings.push(mapping);
         } else {
@@ -53,6 +54,7 @@ pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<Colum
             ));
         }
     }
+
     let required_columns = table.iter().filter(|column| column.not_null && !column.has_default);
     for column in
         required_columns.filter(|column| !mappings.iter().any(|mapping| mapping.name == column.name))
@@ -64,6 +66,7 @@ pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<Colum
             ));
         }
     }
+
     if errors.is_empty() { Ok(mappings) } else { Err(errors) }
 }
 
@@ -104,6 +107,7 @@ fn map_column(lake_type: ColumnType, target: &Column) -> Option<ColumnMapping> {
         }
         _ => return None,
     }
+
     Some(ColumnMapping { name: target.name.clone(), staging_type, conversion, round_trip })
 }
 
@@ -149,6 +153,7 @@ mod tests {
             .iter()
             .map(|mapping| (&*mapping.name, &*mapping.staging_type, mapping.conversion.as_deref()))
             .collect();
+
         assert_eq!(
             actual,
             [
@@ -163,6 +168,7 @@ mod tests {
         let id = Column { not_null: true, ..column("id", "bigint") };
         let table = [id, column("a", "date")];
         let errors = map_columns(&schema(r#"{"a":"string","b":"int"}"#), &table).unwrap_err();
+
         assert_eq!(
             errors,
             [
@@ -180,6 +186,7 @@ mod tests {
                 .round_trip
                 .is_some()
         };
+
         let numeric = Column { digits: Some((12, 2)), ..column("a", "numeric") };
         assert!(
             !has_round_trip("decimal(38,2)", numeric.clone()),

@@ -48,6 +48,7 @@ impl Endpoint {
             Some((user, name)) => (Some(user.to_owned()).filter(|user| !user.is_empty()), name),
             None => (None, authority),
         };
+
         let (scheme, name, region) = match split_host_name(name).filter(|_| scheme == "redshift") {
             Some((service, name, region)) => (service, name, Some(region.to_owned())),
             None => (scheme, name, None),
@@ -58,6 +59,7 @@ impl Endpoint {
                 Some(query.strip_prefix("secret=").filter(|arn| !arn.is_empty()).ok_or(URL_SYNTAX)?)
             }
         };
+
         let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '-';
         let is_database_name = |text: &str| !text.is_empty() && !text.contains(['/', '%', '&', '#']);
         let cluster = match (scheme, &user) {
@@ -65,6 +67,7 @@ impl Endpoint {
             ("redshift-serverless", None) => Cluster::Workgroup(name.to_owned()),
             _ => return Err(URL_SYNTAX.to_owned()),
         };
+
         if name.is_empty()
             || !name.chars().all(is_name_char)
             || !is_database_name(database)
@@ -72,10 +75,12 @@ impl Endpoint {
         {
             return Err(URL_SYNTAX.to_owned());
         }
+
         let role = role.unwrap_or_else(|| "default".to_owned());
         if role != "default" && (!role.starts_with("arn:") || role.contains(['\'', '\\'])) {
             return Err("a role is arn:aws:iam::ACCOUNT:role/NAME, or `default`".to_owned());
         }
+
         let secret = secret.map(str::to_owned);
         Ok(Self { cluster, database: database.to_owned(), region, secret, role, version_field })
     }
@@ -94,6 +99,7 @@ impl Endpoint {
             }
             Cluster::Workgroup(name) => request_fields["WorkgroupName"] = json!(name),
         }
+
         if let Some(secret) = &self.secret {
             request_fields["SecretArn"] = json!(secret);
         }
@@ -162,6 +168,7 @@ mod tests {
             let endpoint = Endpoint::parse(url, None, None).unwrap();
             assert_eq!((&*endpoint.to_string(), endpoint.region.as_deref()), (name, Some("eu-west-1")));
         }
+
         assert!(parse_fields("redshift://prod.c1x2.eu-west-1.rds.amazonaws.com/shop").is_err());
     }
 
@@ -179,6 +186,7 @@ mod tests {
             let error = parse_fields(invalid).unwrap_err();
             assert!(!error.contains("hunter2"), "{error}");
         }
+
         assert!(Endpoint::parse("redshift://prod/shop", Some("arn:x' DROP".into()), None).is_err());
     }
 }

@@ -107,6 +107,7 @@ impl Loader<'_> {
             // A user who may not create schemas can still have this one. If not, the next statement tells.
             self.api.execute(context, &[self.sql.create_schema()])?;
         }
+
         self.create_ledger()?;
 
         for statement in &batch.definitions {
@@ -123,6 +124,7 @@ impl Loader<'_> {
             }
             cli::warn(format!("following the source: {statement}"));
         }
+
         Ok(true)
     }
 

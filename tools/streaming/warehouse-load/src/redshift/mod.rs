@@ -70,6 +70,7 @@ impl<'a> Loader<'a> {
     ) -> cli::Result<Self> {
         let context = format!("reading {} in {endpoint}", config.table);
         let aws_connection = args.aws.connection(aws::REDSHIFT_DATA)?;
+
         // Another region may have a cluster of the same name.
         if let Some(region) =
             endpoint.region.as_ref().filter(|region| **region != aws_connection.options.region)
@@ -91,6 +92,7 @@ impl<'a> Loader<'a> {
             version_field: endpoint.version_field.clone(),
             role: endpoint.role.clone(),
         };
+
         let mut loader = Self {
             config,
             context,
@@ -138,6 +140,7 @@ impl<'a> Loader<'a> {
                 return Err(failure.to_error(context));
             }
         }
+
         self.has_ledger = true;
         Ok(())
     }
@@ -151,6 +154,7 @@ impl<'a> Loader<'a> {
         if self.config.needs_key && self.sql.key_columns.is_empty() {
             return Err(crate::config::missing_key());
         }
+
         table::resolve_names(&mut self.sql, &self.columns, &self.context)?;
 
         let Self { api, sql, context, .. } = self;
@@ -227,6 +231,7 @@ fn read_ledger(
         };
         (text_at(0), with_deleted(load))
     };
+
     let rows = api.query(context, sql.select_ledger_entries(id))?;
     let version_of = |row: &Vec<Option<String>>| row.get(6)?.as_ref()?.parse::<u64>().ok();
     if let Some(version) = rows.iter().filter_map(version_of).find(|version| *version > LEDGER_VERSION) {
@@ -268,6 +273,7 @@ impl Loader<'_> {
         let context = source.context();
         let should_apply = run.should_apply;
         let mut answer = Answer::Yes;
+
         // Killed runs leave manifests behind. Those of loads that are not in the ledger yet may still be in
         // use.
         let leftover_manifests = if should_apply {
@@ -275,6 +281,7 @@ impl Loader<'_> {
         } else {
             Vec::new()
         };
+
         let mut pending = Vec::new();
         for commit in source.commits() {
             let commit = commit?;
@@ -288,10 +295,12 @@ impl Loader<'_> {
                 pending.push(commit);
             }
         }
+
         let is_column = |name: &str| self.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
         if has_changes(&source.lake, &pending, is_column, &context)? {
             return self.load_changes(source, &pending, run);
         }
+
         for (index, commit) in pending.iter().enumerate() {
             let load_id = commit_load_id(commit);
             let manifest = Self::manifest(source, commit);
@@ -312,6 +321,7 @@ impl Loader<'_> {
                 answer = Answer::No;
                 continue;
             }
+
             let load = match self.apply_commit(source, &load_id, rows, &manifest, &statements)? {
                 Outcome::Loaded(load) => load,
                 Outcome::CountsDiffer => return Ok(Answer::No),
@@ -321,6 +331,7 @@ impl Loader<'_> {
             run.out.emit(&load)?;
             run.out.flush()?;
         }
+
         Ok(answer)
     }
 
@@ -334,6 +345,7 @@ impl Loader<'_> {
             if should_apply && !self.sql.key_columns.is_empty() {
                 database.create_versions()?;
             }
+
             let mut changes = ChangeLoader::new(database, should_apply)?;
             let loads = match changes.load_commits(&source.lake, &source.url, commits) {
                 Ok(loads) => loads,
@@ -345,6 +357,7 @@ impl Loader<'_> {
                     return Ok(Answer::No);
                 }
             };
+
             let sql = changes.plan();
             commits = &commits[loads.len()..];
             if should_apply {
@@ -356,6 +369,7 @@ impl Loader<'_> {
                     }
                 }
             }
+
             for load in loads {
                 add_counts(run.total, &load);
                 if should_apply {
@@ -372,8 +386,10 @@ impl Loader<'_> {
                     })?;
                 }
             }
+
             run.out.flush()?;
         }
+
         Ok(if should_apply { Answer::Yes } else { Answer::No })
     }
 
@@ -449,6 +465,7 @@ impl Loader<'_> {
                 true
             }
         };
+
         source.lake.remove_metadata_file(&manifest.name).context(&context)?;
         let recorded_load = read_ledger(&mut self.api, &self.sql, Some(id))?.remove(id);
         let load = recorded_load.ok_or_else(|| Error::unavailable(&context, "it is not in the ledger"))?;
@@ -469,6 +486,7 @@ impl Loader<'_> {
         if failure.is_transient() {
             return Err(failure.to_error(context));
         }
+
         match step {
             Step::CopiedCount | Step::MergedCount => {
                 let description =
@@ -506,6 +524,7 @@ impl Loader<'_> {
                 format!("{} line {}: {}: {} ({})", text_at(0), text_at(1), text_at(2), text_at(4), text_at(3))
             }));
         }
+
         Error::invalid_all(context, reasons)
     }
 }

@@ -228,6 +228,7 @@ impl Statements {
             statements.push((Step::Other, self.insert_ledger_entry(entry)));
             return statements;
         }
+
         let staging_columns: Vec<_> = columns
             .iter()
             .map(|column| format!("{} {}", quote_identifier(&column.name), column.staging_type))
@@ -236,6 +237,7 @@ impl Statements {
             Step::Other,
             format!("CREATE TEMP TABLE {STAGING_TABLE} ({})", staging_columns.join(", ")),
         ));
+
         statements.push((Step::Copy, self.copy(manifest)));
         statements.extend(self.check_staged_rows(entry.rows, columns));
         let texts = columns.iter().filter(|column| column.staging_type.starts_with("VARCHAR"));
@@ -245,6 +247,7 @@ impl Statements {
             let from_clause = format!("{STAGING_TABLE} WHERE {}", placeholders.join(" OR "));
             statements.push((Step::NoPlaceholders, assertion("COUNT(*) = 0", ROW_COUNT_TEXT, &from_clause)));
         }
+
         if !self.key_columns.is_empty() && self.version_field.is_none() {
             let keys = self.key_list();
             let from_clause = format!(
@@ -252,6 +255,7 @@ impl Statements {
             );
             statements.push((Step::UniqueKeys, assertion("COUNT(*) = 0", ROW_COUNT_TEXT, &from_clause)));
         }
+
         statements.push((Step::Other, self.create_converted_table(columns)));
         statements.push((Step::Other, self.insert_ledger_entry(entry)));
         if self.key_columns.is_empty() {
@@ -267,6 +271,7 @@ impl Statements {
             statements.push((Step::Other, self.merge(columns)));
             statements.push((Step::MergedCount, self.check_merged_count()));
         }
+
         statements
     }
 
@@ -330,12 +335,14 @@ impl Statements {
             }
         };
         let select_list = columns.iter().map(select_item).collect::<Vec<_>>().join(", ");
+
         let Some(version_column) = self.version_field.as_ref().filter(|_| !self.key_columns.is_empty())
         else {
             return format!(
                 "CREATE TEMP TABLE {CONVERTED_TABLE} AS SELECT {select_list} FROM {STAGING_TABLE}"
             );
         };
+
         format!(
             "CREATE TEMP TABLE {CONVERTED_TABLE} AS SELECT {} FROM (SELECT {select_list}, ROW_NUMBER() OVER (PARTITION BY {} \
              ORDER BY {} DESC NULLS LAST) AS {RANK_COLUMN} FROM {STAGING_TABLE}) AS \"all\" WHERE {RANK_COLUMN} = 1",
@@ -376,6 +383,7 @@ impl Statements {
         if assignments.is_empty() {
             assignments.push(quote_identifier(&self.key_columns[0]));
         }
+
         let assignments =
             assignments.into_iter().map(|name| format!("{name} = s.{name}")).collect::<Vec<_>>().join(", ");
         format!(

@@ -20,6 +20,7 @@ pub(crate) fn describe(
             ledger_columns.push(text_at(1).unwrap_or_default());
             continue;
         }
+
         let digits = |index: usize| text_at(index).and_then(|digits| digits.parse().ok());
         columns.push(Column {
             name: text_at(1).unwrap_or_default(),
@@ -29,6 +30,7 @@ pub(crate) fn describe(
             has_default: text_at(6).is_some_and(|default| !default.is_empty()),
         });
     }
+
     Ok((columns, ledger_columns))
 }
 

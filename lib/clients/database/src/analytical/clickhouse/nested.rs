@@ -52,6 +52,7 @@ pub(super) fn split_arguments(text: &str) -> Vec<&str> {
         }
         position += 1;
     }
+
     arguments.push(text[start..].trim());
     arguments
 }
@@ -104,6 +105,7 @@ impl Shape {
         if shape.kind != Kind::Container && sql_type.contains("Nullable(") && base != sql_type {
             shape.sql_type = format!("Nullable({})", shape.sql_type);
         }
+
         shape
     }
 
@@ -124,6 +126,7 @@ impl Shape {
             shape.names.extend(name);
             shape.parts.push(part);
         }
+
         shape.sql_type = format!("{family}({})", fields.join(", "));
         shape
     }
@@ -174,6 +177,7 @@ impl Shape {
             };
             text = text.get(length..).unwrap_or_default();
         }
+
         out
     }
 }

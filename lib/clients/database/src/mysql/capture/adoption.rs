@@ -37,6 +37,7 @@ impl Binlog {
             .partition(|(_, column)| column.is_some());
         let known = known.into_iter().filter_map(|(_, column)| Some(column?.sink_column()));
         let mut columns = column_types::describe(known, &key);
+
         // No row can have such a column any more, so the next change makes the table stale.
         columns
             .columns

@@ -67,6 +67,7 @@ fn walk_foreign_keys(log: &mut BinlogReader, schema: &str, table: &str) -> Resul
             if reference.updated_columns.is_empty() {
                 continue;
             }
+
             let catalog = table::query_columns(&mut log.connection, schema, reference.table)?;
             for wanted in reference.updated_columns {
                 let position = catalog.iter().position(|column| column.name.eq_ignore_ascii_case(wanted));
@@ -75,6 +76,7 @@ fn walk_foreign_keys(log: &mut BinlogReader, schema: &str, table: &str) -> Resul
             }
         }
     }
+
     Ok(Some(parents))
 }
 

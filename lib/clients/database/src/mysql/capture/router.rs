@@ -59,6 +59,7 @@ fn is_wanted_by(table: &Followed, log: &BinlogReader) -> bool {
         .as_deref()
         .and_then(BinlogPosition::parse)
         .is_some_and(|end| !log.position.has_reached(&end));
+
     let is_included = || {
         let known = log.server_info.parse_gtids(snapshot.saw.as_deref()).zip(log.transaction.gtid.clone());
         known.is_none_or(|(included, (gtid, _))| {
@@ -105,6 +106,7 @@ impl Router {
                 tracker.handle_transaction(&entry, table);
             }
         }
+
         match entry {
             Entry::Begin => self.changed_tables.clear(),
             Entry::Savepoint(_) => {}
@@ -127,6 +129,7 @@ impl Router {
                 self.handle_rows(rows, tables, log)?;
             }
         }
+
         Ok(())
     }
 
@@ -160,6 +163,7 @@ impl Router {
         }) {
             mark_all_stale(tables, log, "the log has a statement instead of the changed rows");
         }
+
         for (name, table) in tables {
             if !is_wanted_by(table, log) {
                 continue;
@@ -170,6 +174,7 @@ impl Router {
                 }
                 continue;
             }
+
             let [schema, logged_name] = self.names.logged(name);
             let target = statement.target(schema, logged_name);
             if let Some(reason) = statement.find_gap(target) {
@@ -180,6 +185,7 @@ impl Router {
                 table.mark_stale("a statement has changed a table whose changes cascade to it");
                 continue;
             }
+
             match Statement::classify(text, target) {
                 _ if migration::merges(text, logged_name) => {
                     table.mark_stale("it may have become part of a MERGE table");
@@ -201,6 +207,7 @@ impl Router {
                 _ => table.mark_stale("a migration has changed it"),
             }
         }
+
         Ok(())
     }
 
@@ -213,6 +220,7 @@ impl Router {
         if !current.starts_with(stored) {
             return Err(Error::invalid("a migration has changed it"));
         }
+
         *stored = current;
         let key = table::unique_key(&mut log.connection, schema, logged_name)?;
         let layout = Layout::new(&catalog, &table.selection, 0)?;
@@ -238,6 +246,7 @@ impl Router {
         if self.mapped_tables.get(&map.table_id()).is_some_and(|mapped| mapped.name == name) {
             return Ok(());
         }
+
         let name = name.to_owned();
         contain(self.map_table(event, map, name, table, log), table)
     }
@@ -274,6 +283,7 @@ impl Router {
         if table.bookmark.snapshot.definition.is_some() && !history.matches(&types) {
             return Err(Error::invalid("its columns have changed"));
         }
+
         let [schema, logged_name] = self.names.logged(name);
         let target = TargetTable {
             schema,
@@ -307,6 +317,7 @@ impl Router {
         if !self.changed_tables.contains(name) {
             self.changed_tables.push(name.clone());
         }
+
         let written = rows.rows(map).try_for_each(|row| {
             let (before, after) = row.map_err(unreadable_event_error)?;
             log.write_change(

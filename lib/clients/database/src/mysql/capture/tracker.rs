@@ -125,6 +125,7 @@ impl Tracker {
         if statement == Statement::Drop {
             self.history.mark_dropped();
         }
+
         self.store_definition(table);
         Ok(true)
     }

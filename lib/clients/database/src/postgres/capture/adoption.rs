@@ -49,6 +49,7 @@ impl SlotLog {
         for signature in checkpoint.columns.iter().filter(|stored| !signatures.contains(stored)) {
             fingerprint.required.insert(format!("the column {signature}"));
         }
+
         let names: Vec<_> = columns.names().cloned().collect();
         for (name, signature) in names.iter().zip(&signatures) {
             if !checkpoint.columns.contains(signature) {
@@ -57,6 +58,7 @@ impl SlotLog {
                 columns.logical_types.remove(name);
             }
         }
+
         if let Some(key) = &checkpoint.key {
             columns.key.clone_from(key);
         }
@@ -68,6 +70,7 @@ impl SlotLog {
                 partitions.filter(|part| *part != oid).collect(),
             );
         }
+
         fingerprint.versions.extend(stored.versions.clone());
         if table.is_some()
             && let Some(then) = &stored.publication

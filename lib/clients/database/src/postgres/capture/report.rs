@@ -36,6 +36,7 @@ impl SlotLog {
         if !self.options.accept_gaps {
             followed.add_gaps(coverage.gaps);
         }
+
         self.router.full_identity_hint = if coverage.can_log_full_rows {
             Some(format!("ALTER TABLE {} REPLICA IDENTITY FULL has them sent", table.name))
         } else {
@@ -50,6 +51,7 @@ impl SlotLog {
         for (kind, message) in differences {
             followed.add_finding(kind, message, RESNAPSHOT_HINT);
         }
+
         for partition in partitions.iter().filter(|partition| partition.oid != table.oid) {
             let has_own_rows =
                 fingerprint::has_attached(&followed.bookmark.fingerprint, &current, partition.oid);
@@ -61,6 +63,7 @@ impl SlotLog {
                 followed.add_finding(FindingKind::Gap, message, RESNAPSHOT_HINT);
             }
         }
+
         followed.bookmark.fingerprint = current;
 
         self.note_departures(name, followed, leaf_names(&partitions, table.oid))
@@ -91,6 +94,7 @@ impl SlotLog {
             );
             followed.add_finding(FindingKind::Dropped, format!("{name} was dropped"), hint);
         }
+
         Ok(renamed)
     }
 
@@ -111,6 +115,7 @@ impl SlotLog {
                 });
             }
         }
+
         known.extend(current);
         Ok(())
     }
@@ -120,6 +125,7 @@ impl SlotLog {
         if self.departures.is_empty() {
             return;
         }
+
         let lsn = self.log.lsn;
         for departure in self.departures.extract_if(.., |departure| departure.lsn <= lsn) {
             let Some(table) = tables.get_mut(&departure.table) else { continue };

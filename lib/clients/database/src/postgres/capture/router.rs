@@ -84,6 +84,7 @@ impl Router {
         if let Some(change) = RowChange::of(&message) {
             return self.write(change.oid, Some(&change), tables, log);
         }
+
         match message {
             Message::Relation(relation) => self.add_relation(relation, tables, log)?,
             Message::Domain(oid, base_name) => _ = self.domains.insert(oid, base_name),
@@ -95,6 +96,7 @@ impl Router {
             }
             _ => {}
         }
+
         Ok(())
     }
 
@@ -118,13 +120,16 @@ impl Router {
             None => self.find_owner(&relation, tables, &log.catalog)?,
         };
         self.owners.insert(oid, owner.clone());
+
         let Some((table, name)) = owner.and_then(|name| Some((tables.get(&*name)?, name))) else {
             return Ok(());
         };
+
         // A stream describes a relation again after each change of its indexes.
         if table.report.is_some() && !log.is_polling() {
             self.refresh_key(&name, table, log)?;
         }
+
         let mut decoder =
             self.decoders.remove(&name).map_or_else(|| self.new_decoder(&name, table, log), Ok)?;
         for (domain, base_name) in &self.domains {
@@ -133,6 +138,7 @@ impl Router {
         if decoder.relations.apply(relation, &log.catalog)? {
             self.unchecked.insert(oid);
         }
+
         self.decoders.insert(name, decoder);
         Ok(())
     }
@@ -162,6 +168,7 @@ impl Router {
             self.add_relation(relation.clone(), tables, log)?;
             return self.write(oid, change, tables, log);
         };
+
         let Some(name) = owner else { return Ok(()) };
         let Some((table, decoder)) = tables.get_mut(&**name).zip(self.decoders.get_mut(name)) else {
             return Ok(());
@@ -172,6 +179,7 @@ impl Router {
         if !self.unchecked.is_empty() && self.unchecked.remove(&oid) {
             switch_columns(oid, decoder, table, &mut log.transaction);
         }
+
         match change {
             _ if table.stale.is_some() => {}
             None if table.report.is_some() => {}
@@ -189,6 +197,7 @@ impl Router {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -208,6 +217,7 @@ impl Router {
                 decoder.write_truncate(None, transaction, &mut table.lines);
                 continue;
             }
+
             for partition in truncated {
                 decoder.write_truncate(Some(&partition), transaction, &mut table.lines);
                 table.note_emptied_partition(name, &partition);
@@ -230,6 +240,7 @@ impl Router {
         if let Some((name, _)) = tables.iter().find(|(_, table)| has_relation(table)) {
             return Ok(Some(name.as_str().into()));
         }
+
         if !self.may_have_partitions {
             return Ok(None);
         }
@@ -242,6 +253,7 @@ impl Router {
         else {
             return Ok(None);
         };
+
         // It may be dropped again before the next look at the catalog.
         fingerprint::add_partition(&mut table.bookmark.fingerprint, oid);
         if table.report.is_some() {
@@ -256,6 +268,7 @@ impl Router {
 fn switch_columns(oid: u32, decoder: &mut TableDecoder, table: &mut Followed, transaction: &mut Transaction) {
     let Some(writer) = decoder.relations.writers.get(&oid) else { return };
     let mut columns = writer.source_columns.clone();
+
     // A partition may have a key of its own, which does not identify a row of the table.
     let has_own_key = oid != table.bookmark.oid && decoder.relations.lacks_key();
     let may_lack_key = table.report.is_some() || table.bookmark.columns.key.is_empty();

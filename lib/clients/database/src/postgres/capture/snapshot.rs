@@ -46,6 +46,7 @@ impl SlotLog {
         if table::find_table(&connection, &options.table)?.oid != table.oid {
             return Err(Error::altered_during_start(&table.name));
         }
+
         let plan = match self.plan(&connection, &table, &options)? {
             Ok(plan) => plan,
             Err(error) => return Ok(Err(error.into())),
@@ -60,11 +61,13 @@ impl SlotLog {
             .unwrap_or_default();
         let name = options.table.clone();
         self.router.forget(&name, fingerprint::partitions(&fingerprint).chain([table.oid]));
+
         let reader = Reader(Box::new(table::Reader::in_transaction(connection, options)?));
         let mut snapshot =
             TableSnapshot::new(reader, [&self.router.database, &name, &format_lsn(self.log.lsn)]);
         snapshot.columns.key = plan.key;
         snapshot.warnings = plan.warnings;
+
         let bookmark = Bookmark {
             columns: snapshot.columns.clone(),
             snapshot: visibility,
@@ -88,6 +91,7 @@ impl SlotLog {
         if let Some(name) = options.columns.iter().find(|name| !names().any(|known| known == *name)) {
             return Err(Error::no_such_column(&options.table, name, names().map(String::as_str)));
         }
+
         let mut key = table::unique_key(connection, table.oid, &catalog, true)?;
         if key.is_empty() && !self.options.accept_no_key {
             return Ok(Err(no_key_error()));
@@ -151,6 +155,7 @@ impl SlotLog {
         if !self.owns_publication || self.holds(&is_member)? == should_publish {
             return Ok(());
         }
+
         let publication = quote_identifier(&self.log.names.publication);
         let verb = if should_publish { "ADD" } else { "DROP" };
         match self
@@ -174,6 +179,7 @@ impl SlotLog {
             Ok(self.log.catalog.query_rows(sql, &[&table.oid])?.iter().map(|row| row.get(0)).collect())
         };
         let writers = query()?;
+
         let started_at = Instant::now();
         while !writers.is_empty() && query()?.iter().any(|writer| writers.contains(writer)) {
             if started_at.elapsed() > self.writer_timeout {
@@ -184,6 +190,7 @@ impl SlotLog {
             }
             std::thread::sleep(Duration::from_millis(20));
         }
+
         self.writer_timeout = MIN_WRITER_TIMEOUT;
         Ok(())
     }

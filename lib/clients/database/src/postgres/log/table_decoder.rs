@@ -93,6 +93,7 @@ impl TableDecoder {
             return Err(Error::invalid("a value is not UTF-8")
                 .with_hint("correct the row; --resnapshot then reads all rows again"));
         }
+
         let old_row = change.old.and_then(OldTuple::full);
         if writer.has_deferred_key {
             let [before, after] =
@@ -100,6 +101,7 @@ impl TableDecoder {
             self.held_changes.push(Change { before, after });
             return Ok(Vec::new());
         }
+
         writer.write_change(change.op, change.old, change.new, out);
         let omitted = change.new.map(|tuple| writer.write_unchanged(tuple, old_row, reported, out));
         self.finish_record(None, transaction, out);
@@ -143,6 +145,7 @@ impl TableDecoder {
         out.extend_from_slice(self.source.as_bytes());
         out.extend_from_slice(table.as_bytes());
         out.extend_from_slice(position.as_bytes());
+
         let _ = write!(out, "{change_count}");
         out.extend_from_slice(time.as_bytes());
         out.extend_from_slice(last_field.as_bytes());

@@ -59,6 +59,7 @@ impl Directory {
         if !self.io.create(&metadata_location, &content)? {
             return Ok(None);
         }
+
         let is_reused = match base {
             Some(base) => !self.is_stored(base)?,
             None => self.version_numbers(&metadata.location)?.iter().any(|other| *other > number),
@@ -70,6 +71,7 @@ impl Directory {
             }
             return Ok(None);
         }
+
         self.io.replace(&hint_uri(&metadata.location), number.to_string().as_bytes())?;
         Ok(Some(Version { metadata, metadata_location, token: token(number, &content) }))
     }
@@ -118,6 +120,7 @@ impl Backend for Directory {
         {
             latest = self.latest_from(name, number)?;
         }
+
         let Some((number, content)) = latest else { return Ok(None) };
         let metadata_location = self.metadata_uri(name, number);
         let metadata = parse_metadata(&metadata_location, &content)?;
@@ -165,6 +168,7 @@ impl Backend for Directory {
     fn repair(&self, version: &Version) -> Result<()> {
         let location = &version.metadata.location;
         let number = number_of(version);
+
         // A higher number is right if another writer has committed meanwhile.
         let is_current = match self.hinted_number(location)? {
             Some(hinted) if hinted > number => {
@@ -183,6 +187,7 @@ impl Backend for Directory {
         let oldest_logged =
             number_of(version).saturating_sub(version.metadata.previous_files().count() as u64);
         let mut removed = 0;
+
         // Oldest first, so that the versions stay consecutive. For writers of other engines, a number must
         // stay taken for as long as they could still try to commit it.
         for number in self.version_numbers(location)?.into_iter().take_while(|number| *number < oldest_logged)
@@ -195,6 +200,7 @@ impl Backend for Directory {
             self.io.remove(&uri)?;
             removed += 1;
         }
+
         Ok(removed)
     }
 }

@@ -63,6 +63,7 @@ fn table_input(name: &str, existing: &Value, metadata: &TableMetadata, metadata_
     if let Some(previous) = existing["Parameters"]["metadata_location"].as_str() {
         input["Parameters"]["previous_metadata_location"] = previous.into();
     }
+
     input["Parameters"]["table_type"] = "ICEBERG".into();
     input["Parameters"]["metadata_location"] = metadata_location.into();
     let existing_columns = existing["StorageDescriptor"]["Columns"].as_array().into_iter().flatten();
@@ -78,6 +79,7 @@ fn table_input(name: &str, existing: &Value, metadata: &TableMetadata, metadata_
         column["Parameters"]["iceberg.field.current"] = "true".into();
         column
     };
+
     input["StorageDescriptor"]["Location"] = metadata.location.clone().into();
     input["StorageDescriptor"]["Columns"] = metadata.schema().fields.iter().map(column).collect();
     input
@@ -98,6 +100,7 @@ impl Backend for Glue {
             }
             request["NextToken"] = page["NextToken"].clone();
         }
+
         Ok(names)
     }
 
@@ -130,6 +133,7 @@ impl Backend for Glue {
         if self.call("GetDatabase", &json!({"Name": self.database}), NOT_FOUND)?.is_none() {
             self.call("CreateDatabase", &json!({"DatabaseInput": {"Name": self.database}}), ALREADY_EXISTS)?;
         }
+
         let input = table_input(name, &Value::Null, metadata, &self.write_metadata(name, 0, metadata)?);
         let request = json!({"DatabaseName": self.database, "TableInput": input});
         self.call("CreateTable", &request, ALREADY_EXISTS).map(drop)
@@ -145,10 +149,12 @@ impl Backend for Glue {
                 unsupported("Glue gives the table no VersionId, so a commit could undo another").into()
             );
         }
+
         let metadata = base.metadata.updated(updates, &base.metadata_location, now_ms());
         let file_name = base.metadata_location.rsplit('/').next().unwrap_or_default();
         let number = file_name.split('-').next().and_then(|digits| digits.parse::<u32>().ok()).unwrap_or(0);
         let metadata_location = self.write_metadata(name, u64::from(number) + 1, &metadata)?;
+
         // Archived versions count against a quota of the account.
         let request = json!({
             "DatabaseName": self.database, "VersionId": base.token["VersionId"], "SkipArchive": true,

@@ -75,6 +75,7 @@ impl Rest {
         let location = format!("{}/", metadata.location.trim_end_matches('/'));
         let directories = [location, metadata.data_directory(), metadata.metadata_directory()];
         let directories = directories.into_iter().filter_map(|uri| normalize(&uri).ok());
+
         for prefix in directories.filter(|uri| uri.starts_with("s3:")).chain(access.prefixes()) {
             let settings = access.settings_for(&prefix, &self.session.settings);
             let Some(credentials) = s3_credentials(&settings) else { continue };
@@ -91,6 +92,7 @@ impl Rest {
                 s3_credentials(&access.settings_for(&uri, &session.settings))
                     .ok_or_else(|| FailureReason::invalid("auth", "the catalog no longer hands out any"))
             };
+
             self.io.grant(prefix, || S3Grant {
                 credentials: Arc::new(CredentialsProvider::new(credentials, Box::new(renew))),
                 region: ["s3.region", "client.region"].iter().find_map(|key| settings.get(*key)).cloned(),
@@ -123,6 +125,7 @@ impl Backend for Rest {
                 _ => break,
             }
         }
+
         Ok(names)
     }
 
@@ -151,8 +154,10 @@ impl Backend for Rest {
         if !metadata.location.is_empty() {
             request["location"] = metadata.location.clone().into();
         }
+
         let tables_path = self.tables_path();
         let has_namespace = self.session.get(tables_path.trim_end_matches("/tables"))?.is_some();
+
         // Both requests can be repeated: the second one is a conflict.
         self.session.options.retry.clone().run(|| {
             // Some catalogs need the parents of a nested namespace. Whether they were created shows in the last level.

@@ -42,6 +42,7 @@ impl RowValues {
             }
             self.ranges.push(start..self.json.len());
         }
+
         Some(())
     }
 }
@@ -111,6 +112,7 @@ impl Changelog<'_> {
                     unsupported("stopped by the caller").into()
                 })
             };
+
             let result = reader.for_each_row(&columns, |group| selection.may_overlap(&group), pass_row);
 
             if let Some(error) = caller_error {
@@ -118,6 +120,7 @@ impl Changelog<'_> {
             }
             result?;
         }
+
         Ok(Ok(()))
     }
 }

@@ -79,6 +79,7 @@ impl Table {
                 unsupported("the table has a key and no day or hour partition, so its rows have no age");
             return Err(failure.hint("partition it by NAME=day(COLUMN)").into());
         }
+
         Ok(())
     }
 
@@ -184,6 +185,7 @@ impl Table {
                 }
             }
         }
+
         groups
     }
 }

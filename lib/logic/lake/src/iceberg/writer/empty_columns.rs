@@ -46,6 +46,7 @@ impl TableWriter {
                 empty_columns.push(name);
             }
         }
+
         if empty_columns.is_empty() {
             return Ok(false);
         }

@@ -97,6 +97,7 @@ impl TableWriter {
         {
             return Ok(Err(format!("not all of its rows have a value for {name}")));
         }
+
         let mut schema = self.layout.schema.clone();
         let old_ids = std::mem::take(&mut schema.identifier_field_ids);
         schema.identifier_field_ids = evolution::key_field_ids(&schema, key)?;
@@ -104,6 +105,7 @@ impl TableWriter {
             field.required = schema.identifier_field_ids.contains(&field.id)
                 || field.required && !old_ids.contains(&field.id);
         }
+
         self.layout = Arc::new(Layout::new(schema, self.layout.spec.clone())?);
         self.key_cells = super::cells_of(&self.layout, &self.layout.schema.identifier_field_ids);
         Ok(Ok(()))
@@ -134,6 +136,7 @@ impl TableWriter {
                 },
             )?;
         }
+
         Ok(has_any)
     }
 
@@ -191,6 +194,7 @@ impl TableWriter {
                 }
             })?;
         }
+
         let parse = |(index, value): (&usize, Value)| {
             let cell = self.layout.parse_cell(*index, value);
             let invalid =
@@ -210,6 +214,7 @@ impl TableWriter {
         if indices.len() < columns.len() {
             return Ok(None);
         }
+
         let parse = |row: &&'r str| Some((self.parse_values(&indices, [Some(row), None]).ok()?, *row));
         let wanted: HashMap<_, _> = rows.iter().filter_map(parse).collect();
         let pending = self.changes.keys.iter().filter_map(|(key, state)| {
@@ -217,6 +222,7 @@ impl TableWriter {
             let values = indices.iter().filter_map(|index| literal(cells.get(*index)?));
             Some((*wanted.get(&Key(values.collect()))?, key.clone()))
         });
+
         let fields: Vec<_> = indices.iter().map(|index| self.layout.fields[*index].clone()).collect();
         let stored = KeySearch::new(&self.table, &fields, wanted.keys()).find_values(&self.key_fields())?;
         let stored = stored.into_iter().filter(|(row, key)| {
@@ -276,6 +282,7 @@ impl TableWriter {
         let changes = &self.changes;
         let is_stored = |key: &&Key| !changes.keys.contains_key(key) && !changes.is_reset;
         self.index.extend(&self.table, &fields, keys.iter().filter(is_stored))?;
+
         let mut found = HashMap::new();
         let mut absent = Vec::new();
         for key in keys {
@@ -293,6 +300,7 @@ impl TableWriter {
             };
             found.insert(key.clone(), stored);
         }
+
         let mut files = deleted_keys::list(&self.state.values)?;
         files.retain(|file| !absent.is_empty() && !changes.is_reset && may_matter(&file.latest));
         let field_ids: Vec<_> = fields.iter().map(|field| field.id).collect();
@@ -308,6 +316,7 @@ impl TableWriter {
                 }
             })?;
         }
+
         Ok(found)
     }
 
@@ -328,6 +337,7 @@ impl TableWriter {
                 KeyState { row: cells.map(|cells| self.changes.inherit(cells, base_key, omitted)), version },
             ));
         }
+
         self.changes.keys.reserve(states.len());
         for (key, state) in states {
             self.changes.insert(key, state);

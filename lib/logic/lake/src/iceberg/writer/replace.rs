@@ -20,6 +20,7 @@ impl TableWriter {
         for field in schema.fields.iter_mut() {
             field.required = false;
         }
+
         for mut wanted in definition.initial_layout()?.0.fields {
             match schema.fields.iter_mut().find(|field| field.name == wanted.name) {
                 Some(field) if has_same_type(field, &wanted) => field.required = wanted.required,
@@ -32,6 +33,7 @@ impl TableWriter {
                 }
             }
         }
+
         schema.identifier_field_ids = evolution::key_field_ids(&schema, definition.key)?;
 
         // A column with a new type is another field, by which the table is not partitioned.

@@ -34,6 +34,7 @@ fn statement(block: &Value) -> Option<Value> {
             statement[element] = patterns.into();
         }
     }
+
     for (name, element) in [("principals", "Principal"), ("not_principals", "NotPrincipal")] {
         for principal in block.get(name)?.as_array().into_iter().flatten() {
             let principal_type = principal["type"].as_str()?.replace('*', "AWS");
@@ -44,6 +45,7 @@ fn statement(block: &Value) -> Option<Value> {
         let key = condition["variable"].as_str().unwrap_or("${}");
         append(&mut statement["Condition"][condition["test"].as_str()?], key, strings(condition, "values"));
     }
+
     Some(statement)
 }
 

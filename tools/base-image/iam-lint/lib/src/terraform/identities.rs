@@ -27,6 +27,7 @@ impl Terraform<'_> {
             let [roles, users, groups] = ["role", "user", "group"].map(|label| {
                 [label, &format!("{label}s")].map(|attribute| self.names(label, resource, attribute)).concat()
             });
+
             match iam_type {
                 "role" | "user" | "group" => {
                     let name = identity_name(iam_type, resource);
@@ -52,6 +53,7 @@ impl Terraform<'_> {
                 _ => {}
             }
         }
+
         attachments.finish()
     }
 
@@ -71,6 +73,7 @@ impl Terraform<'_> {
             let variable = self.references(resource, attribute).next().filter(|_| is_unknown);
             names.extend(variable.map(|variable| format!("{label} {module}{variable}")));
         }
+
         names
     }
 
@@ -89,6 +92,7 @@ impl Terraform<'_> {
             let present = policies_by_arn.get(arn).map(|policy| attachments.policies_below(&policy.pointer));
             policies.extend(present.unwrap_or_else(|| vec![missing(arn)]));
         }
+
         if self.is_unknown(resource, attribute) {
             let mut referenced = self.referenced(resource, attribute);
             referenced.retain(|other| other.resource_type() == "aws_iam_policy");

@@ -60,6 +60,7 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
     if up.comparison.is_some() && addons.iter().any(|addon| addon.chart.is_some() && !addon.remove) {
         check_helm(run)?;
     }
+
     let mut downloads = Vec::new();
     if addons.iter().any(|addon| !addon.remove && is_remote(addon)) {
         let is_writable = check_writable(&Path::new(&run.document.path).with_extension("lock")).is_ok();
@@ -72,6 +73,7 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
         run.findings.add_local_status(if status == 1 { 2 } else { status });
         downloads = files;
     }
+
     let stage_one = |addon: &Addon| {
         if !addon.remove && addon.has_redacted_value() {
             run.add_local_problem(format!(
@@ -79,10 +81,12 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
                 addon.name
             ));
         }
+
         let files = if addon.remove { None } else { Some(stage_files(run, addon, &downloads)?) };
         if images::has_own_registries(run.platform()) && (run.is_plan() || !run.is_running()) {
             look_up_images(run, addon, files.as_deref().unwrap_or_default())?;
         }
+
         Ok(StagedAddon {
             name: addon.name.clone(),
             namespace: addon.namespace.clone().unwrap_or_else(|| "default".into()),
@@ -97,6 +101,7 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
                 .collect(),
         })
     };
+
     let staged = addons.iter().map(stage_one).collect::<Outcome<Vec<_>>>()?;
 
     if up.comparison.is_some() && run.is_running() && !run.findings.has_local_failure() {
@@ -125,6 +130,7 @@ fn check_all(run: &mut Run, addons: &[StagedAddon]) -> Outcome {
             }
         }
     }
+
     Ok(())
 }
 
@@ -172,6 +178,7 @@ pub(super) fn images_of(
                 "--kube-version",
                 version,
             ];
+
             let reply = run.local_silently(&command, None)?;
             if reply.status != 0 {
                 return Ok(None);
@@ -210,6 +217,7 @@ pub(super) fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) 
         (None, Some(path)) => document.resolve(path),
         (None, None) => return stage_json(run, &format!("{prefix}.yaml"), renderer.manifest()),
     };
+
     let content = match read_source(run, addon, &path)? {
         Ok(content) => content,
         Err(problem) => {
@@ -220,12 +228,14 @@ pub(super) fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) 
     if addon.chart.is_none() {
         return Ok(vec![run.stage(&format!("{prefix}.yaml"), content)?]);
     }
+
     let mut files = Vec::new();
     if let Some(values) = run.or_local_problem(renderer.values()) {
         let secrets = renderer.secrets(&values);
         files.push(run.stage(&format!("{prefix}.values"), format!("{:#}\n", sorted(values)))?);
         files.push(run.stage(&format!("{prefix}.secrets"), secrets.to_string())?);
     }
+
     files.push(run.stage(&format!("{prefix}.tgz"), content)?);
     Ok(files)
 }
@@ -252,10 +262,12 @@ fn read_source(run: &mut Run, addon: &Addon, path: &str) -> Outcome<Result<Vec<u
         let Some(package) = package else { return Ok(Err(format!("add-on {name} is not available"))) };
         file = package.path().display().to_string();
     }
+
     let content = match fs::read(&file) {
         Ok(content) => content,
         Err(error) => return Ok(Err(format!("add-on {name} is not available: {file}: {error}"))),
     };
+
     if addon.chart.is_some()
         && let Some(version) = &addon.version
     {
@@ -266,6 +278,7 @@ fn read_source(run: &mut Run, addon: &Addon, path: &str) -> Outcome<Result<Vec<u
             return Ok(Err(format!("add-on {name}: the chart does not have the version {version}")));
         }
     }
+
     let checksum = files::sha256_hex(&content);
     if addon.sha256.as_ref().is_some_and(|wanted| *wanted != checksum) {
         return Ok(Err(format!("add-on {name}: its sha256 is {checksum}, not that of the document")));

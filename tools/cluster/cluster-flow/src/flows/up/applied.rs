@@ -99,6 +99,7 @@ fn read_copies(run: &mut Run, planes: &Hosts) -> Outcome<Vec<Option<AppliedDocum
             None
         }));
     }
+
     Ok(copies)
 }
 
@@ -110,6 +111,7 @@ impl Applied {
         let copies = read_copies(run, &planes)?;
         applied.record = copies.iter().flatten().max_by_key(|copy| copy.serial).cloned();
         applied.is_incomplete = copies.iter().any(|copy| *copy != applied.record);
+
         if let Some(record) = &applied.record {
             applied.platform = read_platform(record);
             if applied.platform.is_none() {
@@ -125,6 +127,7 @@ impl Applied {
                 );
             }
         }
+
         Ok(applied)
     }
 
@@ -207,6 +210,7 @@ impl Applied {
         let key = &change.key;
         let former = digest(&change.after);
         let undone = self.history().iter().rfind(|old| old.key == *key && old.before_sha256 == former);
+
         // The document must name an add-on's removal, so no old copy causes it.
         let deletes_data = change.class == ChangeClass::DeletesData && change.item_of("addons").is_none();
 
@@ -258,6 +262,7 @@ impl Applied {
                 change.is_pending &= !is_applied(change);
             }
         };
+
         let mut completed = self.record.clone();
         if let Some((record, text)) = completed.as_mut().zip(self.text.clone()) {
             record.document = text;
@@ -268,6 +273,7 @@ impl Applied {
         if completed.is_some() && completed == self.record && !self.is_incomplete {
             return Ok(());
         }
+
         self.write(run, complete)
     }
 
@@ -276,9 +282,11 @@ impl Applied {
         if run.is_plan() || planes.is_empty() {
             return Ok(());
         }
+
         let Some(text) = self.text.clone() else {
             return Ok(());
         };
+
         let mut record = self.record.clone().unwrap_or_default();
         if self.started_at.is_none() {
             let by = operator();
@@ -291,10 +299,12 @@ impl Applied {
                 time: time.clone(),
                 is_pending: true,
             }));
+
             record.changes.drain(..record.changes.len().saturating_sub(MAX_CHANGES));
             self.started_at = Some(time.clone());
             let select = run.options.select.clone();
             let parts = self.parts.clone();
+
             record = AppliedDocument {
                 document: text,
                 held_defaults: Some(held_keys(run)),
@@ -307,9 +317,11 @@ impl Applied {
                 ..record
             };
         }
+
         (record.version, record.serial, record.lock) =
             (AppliedDocument::VERSION, record.serial + 1, read_lock_file(run));
         edit(&mut record);
+
         let file = run
             .work
             .write("applied.json", serde_json::to_string(&record).invalid("recording the run")? + "\n")?;

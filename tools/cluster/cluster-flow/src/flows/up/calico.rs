@@ -85,6 +85,7 @@ fn read_versions(run: &mut Run, up: &mut Up) -> Outcome<Reply> {
     } else {
         None
     };
+
     up.calico.workloads = text.map(|text| text.lines().filter_map(Workload::parse).collect());
     let images: String =
         up.calico.workloads.iter().flatten().map(|found| format!("{}\n", found.image)).collect();
@@ -112,10 +113,12 @@ pub(super) fn compare_versions(run: &mut Run, up: &mut Up) -> Outcome<Vec<Hosted
     if up.comparison.is_none() || !is_compared(run, up) {
         return Ok(Vec::new());
     }
+
     let reply = read_versions(run, up)?;
     let mut findings = reply.findings()?;
     let changes = reply.changes()?;
     findings.retain(|finding| finding.status != Status::Pass);
+
     if up.sources.calico.path().is_none() {
         for mut finding in findings.extract_if(.., |finding| finding.check == "manifest") {
             finding.fix = Some("give its manifest with cluster.cni.manifest or --calico".into());
@@ -123,10 +126,12 @@ pub(super) fn compare_versions(run: &mut Run, up: &mut Up) -> Outcome<Vec<Hosted
         }
         findings.retain(|finding| finding.status == Status::Warn);
     }
+
     // A warning that no run can resolve is printed only while a version changes.
     if run.is_running() && up.upgrading.is_empty() && changes.is_empty() {
         findings.retain(|finding| finding.status != Status::Warn);
     }
+
     run.forbid_failures(findings);
     if !changes.is_empty() {
         check_dead_nodes(run, &up.calico);
@@ -139,6 +144,7 @@ fn check_dead_nodes(run: &mut Run, calico: &Calico) {
     let is_stuck = |address: String| {
         calico.workloads.iter().flatten().any(|pod| !pod.is_ready && pod.address == address)
     };
+
     for host in run.inventory.nodes().iter().filter(|host| host.state.is_none()) {
         let addresses = [host.entry.ip.map(|ip| ip.to_string()), host.entry.ip6.map(|ip| ip.to_string())];
         if addresses.into_iter().flatten().any(is_stuck) {
@@ -158,9 +164,11 @@ pub(super) fn compare_pools(run: &mut Run, up: &mut Up) -> Outcome {
     if !run.is_running() {
         return Ok(());
     }
+
     let Some(manifest) = up.sources.calico_manifest.as_ref() else {
         return Ok(());
     };
+
     let list = Remote::kubectl(&["get", "ippools.crd.projectcalico.org", "-o", "json"]);
     let pools = match run.result_of(&run.seed(), &list)?.into_output() {
         Ok(pools) => pools,
@@ -174,6 +182,7 @@ pub(super) fn compare_pools(run: &mut Run, up: &mut Up) -> Outcome {
             return if run.is_plan() { Ok(()) } else { run.refuse(1, "Calico stays as it is") };
         }
     };
+
     let reply = run.local(&[
         "calico-cidr",
         "check",
@@ -181,6 +190,7 @@ pub(super) fn compare_pools(run: &mut Run, up: &mut Up) -> Outcome {
         &run.work.write("pools.json", pools)?,
         &run.local_path(manifest),
     ])?;
+
     up.calico.has_compared_pools = true;
     for mut finding in reply.findings()?.into_iter().filter(|finding| finding.check == "no-effect") {
         finding.status = Status::Fail;
@@ -206,6 +216,7 @@ pub(super) fn await_rollout(run: &mut Run, up: &mut Up) -> Outcome {
         }
         run.system.sleep(POLL_INTERVAL)?;
     }
+
     for [namespace, name] in up.calico.daemon_sets() {
         let status = Remote::kubectl(&[
             "rollout",
@@ -216,6 +227,7 @@ pub(super) fn await_rollout(run: &mut Run, up: &mut Up) -> Outcome {
             namespace,
             &format!("daemonset/{name}"),
         ]);
+
         let deadline = run.system.now() + STALL_TIMEOUT;
         while run.try_output(&run.seed(), &status)?.is_none() {
             if run.system.now() >= deadline {
@@ -224,5 +236,6 @@ pub(super) fn await_rollout(run: &mut Run, up: &mut Up) -> Outcome {
             run.system.sleep(POLL_INTERVAL)?;
         }
     }
+
     Ok(())
 }

@@ -79,10 +79,12 @@ impl Renderer<'_> {
         } else {
             json!({})
         };
+
         merge(&mut values, json!(self.addon.values));
         let mut secret_values = json!(self.addon.secret_values);
         read_secrets(&mut secret_values)?;
         merge(&mut values, secret_values);
+
         if self.addon.is_built_in && self.platform.cluster.failover == Failover::Fast {
             for gap in failover::add_values(&mut values, &self.addon.name, self.platform) {
                 let name = format!("addons.traefik.values.{}", gap.key);
@@ -95,6 +97,7 @@ impl Renderer<'_> {
         {
             Identity::read(self.platform, tls)?.add_to_traefik(&mut values)?;
         }
+
         Ok(values)
     }
 
@@ -142,11 +145,13 @@ impl Renderer<'_> {
         let network = &self.platform.network;
         let workers = self.platform.with_role(Role::Worker).flat_map(platform::Host::addresses);
         let address = network.vips.iter().copied().chain(workers).next();
+
         // Behind a NodePort Service an Ingress gets no address, and Argo CD waits for one for ever.
         let ingress = json!({"publishedService": {"enabled": false}, "ingressEndpoint": {"ip": address}});
         let mut values = json!({"deployment": {"kind": "DaemonSet"}, "global": {"checkNewVersion": false},
             "service": {"spec": {"type": "NodePort"}}, "providers": {"kubernetesIngress": ingress}});
         values["resources"] = reserved("250m");
+
         // The balancers send requests to every worker.
         let taints = self.platform.cluster.node_groups.iter().flat_map(|group| &group.taints);
         let taints = taints.filter(|taint| taint.key != "node-role.kubernetes.io/control-plane");
@@ -154,6 +159,7 @@ impl Renderer<'_> {
         if !tolerations.is_empty() {
             values["tolerations"] = tolerations.into();
         }
+
         for (port, name) in [("web", "http"), ("websecure", "https")] {
             let Some(listener) = self.listener(name) else { continue };
             // A pod that is replaced serves until every kube-proxy has dropped it.
@@ -165,6 +171,7 @@ impl Renderer<'_> {
                 values["ports"][port]["proxyProtocol"]["trustedIPs"] = json!(balancers.collect::<Vec<_>>());
             }
         }
+
         values
     }
 
@@ -185,6 +192,7 @@ impl Renderer<'_> {
                 values["configs"]["tls"]["certificates"][host] = ca.into();
             }
         }
+
         if let Some(url) = &endpoints.argocd
             && let Some((host, _)) = host_and_port(url).filter(|(host, _)| host.parse::<IpAddr>().is_err())
         {
@@ -200,6 +208,7 @@ impl Renderer<'_> {
                     json!({"traefik.ingress.kubernetes.io/router.entrypoints": "websecure"});
             }
         }
+
         Ok(values)
     }
 
@@ -267,19 +276,23 @@ impl Renderer<'_> {
             let reason = format!("the add-on elastic will not become ready: {reason}");
             check_danger(self.platform, "addons.elastic.values.ca_key", reason, hint)?;
         }
+
         if password.len() < MIN_ELASTIC_PASSWORD {
             let reason =
                 format!("Elasticsearch needs a password of at least {MIN_ELASTIC_PASSWORD} characters");
             return Err(cli::Error::invalid("reading logins.elasticsearch", reason));
         }
+
         let user = login.user.unwrap_or_default();
         let mut admin =
             secret("logs-admin", &[("username", &user), ("password", &password), ("roles", "superuser")]);
         admin["type"] = "kubernetes.io/basic-auth".into();
+
         let mut claim = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": self.addon.value("storage")}}});
         if let Some(class) = self.addon.values.get("storage_class") {
             claim["storageClassName"] = class.clone();
         }
+
         let version = self.addon.version.as_deref().unwrap_or(ELASTIC_VERSION);
         let count = self.addon.replicas();
         let mut server = json!({"apiVersion": "elasticsearch.k8s.elastic.co/v1", "kind": "Elasticsearch",
@@ -290,6 +303,7 @@ impl Renderer<'_> {
                 "nodeSets": [{"name": "default", "count": count, "config": {"node.store.allow_mmap": false},
                     "podTemplate": {"spec": {"containers": [{"name": "elasticsearch", "resources": self.resources()}]}},
                     "volumeClaimTemplates": [{"metadata": {"name": "elasticsearch-data"}, "spec": claim}]}]}});
+
         if count == 1 {
             // No budget, which would forbid every drain of its node.
             server["spec"]["podDisruptionBudget"] = json!({});
@@ -298,6 +312,7 @@ impl Renderer<'_> {
             server["spec"]["nodeSets"][0]["podTemplate"]["metadata"] =
                 json!({"annotations": {OPT_OUT: "Elasticsearch keeps replicas on other nodes"}});
         }
+
         let mut kibana = endpoints.kibana.as_ref().map(|_| {
             json!({"apiVersion": "kibana.k8s.elastic.co/v1", "kind": "Kibana",
             "metadata": {"name": "logs", "annotations": {WAIT_FOR: "jsonpath={.status.health}=green"}},
@@ -314,6 +329,7 @@ impl Renderer<'_> {
                 spec["podTemplate"]["spec"]["securityContext"] = context.clone();
             }
         }
+
         Ok([secret("logs-ca", &[("ca.crt", &ca.to_pem()), ("ca.key", &key.to_pem())]), admin, server]
             .into_iter()
             .chain(kibana)
@@ -334,6 +350,7 @@ impl Renderer<'_> {
                 format!("{} is not valid for {host}", tls.cert_file),
             ));
         }
+
         let spec = &mut objects[1]["spec"];
         let mut listener = spec["kafka"]["listeners"][1].take();
         let certificate = json!({"secretName": tls::SECRET, "certificate": "tls.crt", "key": "tls.key"});
@@ -342,11 +359,13 @@ impl Renderer<'_> {
             json!({"tls": true, "authentication": {"type": "scram-sha-512"},
             "configuration": {"brokerCertChainAndKey": certificate}}),
         );
+
         merge(spec, json!({"kafka": {"listeners": [listener]}, "entityOperator": {"userOperator": {}}}));
         let source = json!({"valueFrom": {"secretKeyRef": {"name": "bareplane-login", "key": "password"}}});
         let user = json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "KafkaUser",
             "metadata": {"name": login.user, "labels": {"strimzi.io/cluster": "main"}, "annotations": {WAIT_FOR: "condition=Ready"}},
             "spec": {"authentication": {"type": "scram-sha-512", "password": source}}});
+
         Ok([
             vec![identity.secret(), secret("bareplane-login", &[("password", &password)])],
             objects,
@@ -370,6 +389,7 @@ impl Renderer<'_> {
             listeners.push(json!({"name": "external", "port": 9094, "type": "nodeport", "tls": false, "configuration": {
                 "bootstrap": {"nodePort": bootstrap.node_port}, "brokers": (0..replicas).filter_map(broker).collect::<Vec<_>>()}}));
         }
+
         let copies = replicas.min(3);
         let in_sync = if replicas < 3 { 1 } else { 2 };
         let mut kafka = json!({"listeners": listeners, "config": {"default.replication.factor": copies,
@@ -378,11 +398,13 @@ impl Renderer<'_> {
         if let Some(version) = &self.addon.version {
             kafka["version"] = json!(version);
         }
+
         let mut storage =
             json!({"type": "persistent-claim", "size": self.addon.value("storage"), "deleteClaim": false});
         if let Some(class) = self.addon.values.get("storage_class") {
             storage["class"] = class.clone();
         }
+
         let spread = json!({"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", "whenUnsatisfiable": "DoNotSchedule",
             "nodeTaintsPolicy": "Honor", "labelSelector": {"matchLabels": {"strimzi.io/pool-name": "nodes"}}});
         let mut template = json!({"pod": {"topologySpreadConstraints": [spread]}});
@@ -390,6 +412,7 @@ impl Renderer<'_> {
             template["persistentVolumeClaim"] =
                 json!({"metadata": {"annotations": {OPT_OUT: "Kafka keeps replicas on other nodes"}}});
         }
+
         vec![
             json!({"apiVersion": "kafka.strimzi.io/v1", "kind": "KafkaNodePool",
                 "metadata": {"name": "nodes", "labels": {"strimzi.io/cluster": "main"}},
@@ -439,6 +462,7 @@ fn read_secrets(value: &mut Value) -> cli::Result<()> {
         }
         _ => {}
     }
+
     Ok(())
 }
 
@@ -532,6 +556,7 @@ mod tests {
         std::fs::write(directory.path().join("ca.pem"), ca.cert.pem() + &ca.signing_key.serialize_pem())
             .unwrap();
         std::fs::write(directory.path().join("password"), "secret").unwrap();
+
         let sections = "  elasticsearch: ['https://10.77.0.100:9200']\n\
             logins: {elasticsearch: {user: admin, password: 'file:DIR/password', ca_file: DIR/ca.pem}}\n\
             addons: [{name: elastic, values: {ca_key: 'file:DIR/ca.pem'}}]\naccept: [addons.elastic.values.ca_key]";

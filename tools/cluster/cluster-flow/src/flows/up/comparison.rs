@@ -21,6 +21,7 @@ impl Comparison {
         if !run.has_logins() || run.seed().is_empty() || up.selection.has_only(&[&Verify]) {
             return Ok(None);
         }
+
         // The plan of the part `upgrade` compares the versions of the nodes that have joined.
         let is_upgradable = run.is_running() && up.selects(&Upgrade);
         let nodes = if is_upgradable { run.selected().new_nodes() } else { run.selected().nodes() };
@@ -31,6 +32,7 @@ impl Comparison {
             compare_settings(run, up, &run.selected().joined())?;
             calico::compare_pools(run, up)?;
         }
+
         let may_roll =
             run.is_running() && (up.selects(&Upgrade) || up.selects(&Runtime) || up.selects(&Reconfigure));
         let status = if may_roll && run.may_have_unfinished_roll() { run.unfinished_roll("")? } else { None };
@@ -53,6 +55,7 @@ pub(super) fn compare_settings(run: &mut Run, up: &Up, nodes: &Hosts) -> Outcome
         let reply = run.finish_query(call)?;
         run.findings.differences.extend(reply.findings()?);
     }
+
     Ok(())
 }
 
@@ -61,6 +64,7 @@ fn compare_joining_versions(run: &mut Run) {
     let planes = run.hosts().joined().control_planes();
     let versions = planes.iter().map(|host| host.entry.kubernetes.as_str());
     let Some(oldest) = versions.min_by_key(|version| minor(version)) else { return };
+
     for host in run.selected().new_nodes().iter().filter(|host| minor(&host.entry.kubernetes) > minor(oldest))
     {
         let why = "this node would be newer than the control plane";

@@ -51,6 +51,7 @@ fn is_present(run: &Run, applied: Option<&Platform>, default: SafeDefault) -> bo
     let Some(flag) = flag_of(default) else {
         return run.has_remains_of(if default == SafeDefault::Firewall { "firewall" } else { "renewal" });
     };
+
     // Groups that are new have no bindings that a prefix could break.
     let has_groups = |host: &Host| host.flag("apiserver--oidc-groups-claim").is_some();
     let has_new_groups =
@@ -108,10 +109,12 @@ pub(super) fn settle(run: &mut Run, selection: &Selection, applied: Option<&Plat
     if !run.is_running() && !is_restored {
         return Ok(());
     }
+
     let mut lacking = platform::implied_defaults(&run.document.text);
     if run.is_running() && applied.is_none() && is_built_with_defaults(run, &lacking) {
         return Ok(());
     }
+
     lacking.retain(|default| !is_present(run, applied, *default));
 
     let mut held = Vec::new();

@@ -15,6 +15,7 @@ pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
     if !run.is_running() || !up.applied.is_recorded() {
         return Ok(());
     }
+
     former.resolve_paths(&run.document.directory);
 
     for entry in former.host_entries() {

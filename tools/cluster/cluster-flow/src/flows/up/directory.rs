@@ -36,6 +36,7 @@ fn named_files(platform: &Platform) -> Vec<&String> {
     for addon in platform.addons.iter().filter(|addon| addon.repo.is_none()) {
         paths.extend(addon.manifest.iter().chain(&addon.chart));
     }
+
     paths
 }
 
@@ -48,6 +49,7 @@ fn name_of(root: &Path, path: &Path) -> String {
             part => normalised.push(part),
         }
     }
+
     match path.strip_prefix(root) {
         Ok(relative) if !relative.components().any(|part| part == Component::ParentDir) => relative
             .components()

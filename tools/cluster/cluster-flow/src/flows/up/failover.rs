@@ -54,6 +54,7 @@ pub(super) fn add_values(values: &mut Value, name: &str, platform: &Platform) ->
         "metallb" => add_defaults(values, json!({"controller": requests("10m", "64Mi")})),
         _ => {}
     }
+
     gaps
 }
 
@@ -87,12 +88,15 @@ fn add_traefik_values(values: &mut Value) -> Option<Gap> {
         "ports": {"web": entry_point, "websecure": entry_point},
         "additionalArguments": [],
     });
+
     // The chart's file provider would replace one that the document configures by an argument.
     if has_argument(values, "--providers.file.") {
         add_defaults(values, json!({"providers": {"file": {"enabled": false}}}));
     }
+
     add_defaults(values, defaults);
     let file = &values["providers"]["file"];
+
     // A middleware that does not exist would disable every route.
     if file["enabled"] != true || file["content"]["http"]["middlewares"][RETRY_MIDDLEWARE].is_null() {
         return Some(Gap {
@@ -102,6 +106,7 @@ fn add_traefik_values(values: &mut Value) -> Option<Gap> {
             hint: "write your dynamic configuration as a mapping in providers.file.content",
         });
     }
+
     for port in ["web", "websecure"] {
         append(values, &format!("/ports/{port}/http/middlewares"), format!("{RETRY_MIDDLEWARE}@file"));
     }
@@ -121,12 +126,14 @@ fn watch_through_balancers(values: &mut Value, platform: &Platform) -> Option<Ga
     if !platform.has_balancers() {
         return None;
     }
+
     let vip = vip?;
     let affects_connection = |name: &str| {
         ["KUBERNETES_SERVICE_", "HTTP2_", "HTTPS_PROXY"]
             .iter()
             .any(|prefix| name.to_uppercase().starts_with(prefix))
     };
+
     let mut own_names =
         values["env"].as_array().into_iter().flatten().filter_map(|entry| entry["name"].as_str());
     if let Some(name) = own_names.find(|name| affects_connection(name)) {
@@ -136,6 +143,7 @@ fn watch_through_balancers(values: &mut Value, platform: &Platform) -> Option<Ga
             hint: "remove that variable",
         });
     }
+
     add_defaults(values, json!({"env": []}));
     for (name, value) in [
         ("KUBERNETES_SERVICE_HOST", vip.to_string()),
@@ -161,12 +169,14 @@ fn add_readiness_route(values: &mut Value) -> Option<Gap> {
         let reason = format!("with your {key}, a pod may be ready before it has its routes");
         return Some(Gap { key, reason, hint: "remove that value" });
     }
+
     let redirect = json!({"bareplane-ready": {"redirectRegex": {"regex": "^.+$", "replacement": "/ping"}}});
     let providers = json!({"file": {"content": {"http": {"middlewares": redirect}}}, "kubernetesIngress": {"allowEmptyServices": true}});
     add_defaults(
         values,
         json!({"deployment": {"readinessPath": "/ready"}, "providers": providers, "extraObjects": []}),
     );
+
     // No request gets to the backend, but it must exist.
     let path = json!({"path": "/ready", "pathType": "Exact", "backend": {"service": {"name": "traefik", "port": {"name": "web"}}}});
     let ingress = json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress",

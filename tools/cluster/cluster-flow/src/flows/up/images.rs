@@ -30,6 +30,7 @@ pub(super) fn of_manifest(text: &str) -> BTreeSet<String> {
         let containers =
             ["containers", "initContainers"].into_iter().filter_map(|key| value[key].as_array()).flatten();
         images.extend(containers.filter_map(|container| container["image"].as_str()).map(str::to_owned));
+
         // cert-manager starts this image itself, for each challenge.
         let solver = value.as_str().and_then(|argument| argument.strip_prefix("--acme-http01-solver-image="));
         images.extend(solver.map(str::to_owned));
@@ -39,6 +40,7 @@ pub(super) fn of_manifest(text: &str) -> BTreeSet<String> {
             collect(child, images);
         }
     }
+
     let mut images = BTreeSet::new();
     // With its definitions, a whole manifest can exceed the parser's limit.
     for part in text.split("\n---").filter(|part| part.contains("ontainers")) {
@@ -84,6 +86,7 @@ pub(super) fn look_up(run: &mut Run, origin: &str, image: &str) -> Outcome<bool>
     let server = location.split('/').next().unwrap_or_default();
     let (login_key, login) = login_of(run.platform(), server);
     let credentials = login.user.as_ref().zip(login.secret());
+
     // Like containerd, expect no TLS on loopback.
     let is_loopback = |(host, _): (&str, u16)| {
         host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
@@ -106,6 +109,7 @@ pub(super) fn look_up(run: &mut Run, origin: &str, image: &str) -> Outcome<bool>
         option("plain-http", is_plain.then_some(server)),
         vec!["--".to_owned(), if has_tag { image.to_owned() } else { format!("{image}:latest") }],
     ];
+
     let code = error_code(run, &[], &command.concat())?;
     match code.as_deref() {
         None => {}
@@ -124,6 +128,7 @@ pub(super) fn look_up(run: &mut Run, origin: &str, image: &str) -> Outcome<bool>
         }
         Some(reason) => run.report.message(format!("{origin} is not checked: {reason}")),
     }
+
     Ok(matches!(code.as_deref(), None | Some("not_found" | "no_match")))
 }
 

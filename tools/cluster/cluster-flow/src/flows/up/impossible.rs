@@ -37,6 +37,7 @@ pub(super) fn check(run: &mut Run, up: &mut Up) -> Outcome {
     if !run.is_running() || up.comparison.is_none() {
         return Ok(());
     }
+
     check_rotation(run, up);
     check_endpoints(run, up);
     let differences = compare_other_nodes(run, up)?;
@@ -55,6 +56,7 @@ pub(super) fn check(run: &mut Run, up: &mut Up) -> Outcome {
 
         up.applied.changes.push(change);
     }
+
     for change in refused {
         let [before, after] = [&change.before, &change.after].map(|value| match value {
             Value::Null => None,
@@ -69,6 +71,7 @@ pub(super) fn check(run: &mut Run, up: &mut Up) -> Outcome {
             up.applied.changes.push(change);
         }
     }
+
     Ok(())
 }
 
@@ -106,12 +109,14 @@ fn check_endpoints(run: &mut Run, up: &Up) {
                 .chain(platform.hosts.iter().flat_map(platform::Host::addresses))
                 .any(|own| own == address)
     };
+
     for host in hosts.joined().iter() {
         if let Some(address) = endpoint_address(host).filter(|address| is_dropped(*address)) {
             let why = format!("this node reaches the API at {address}, which the document drops");
             run.findings.forbid(run.finding(host.name(), "endpoint", why, platform::MOVING_THE_ADDRESS));
         }
     }
+
     let drops_extra = up
         .applied
         .platform
@@ -126,6 +131,7 @@ fn check_endpoints(run: &mut Run, up: &Up) {
         let fix = "keep network.extra_vips until a run of all parts on all hosts has finished";
         run.findings.forbid(run.finding(&run.cluster(), "endpoint", why, fix));
     }
+
     let is_split = ![0, run.inventory.balancers().len()].contains(&balancers.selected().len());
     let keys = [VIPS, EXTRA_VIPS, "load_balancing.vrid"].into_iter();
     for key in keys.filter(|key| is_split && up.selects(&Balancers) && up.applied.is_changing(key)) {
@@ -146,12 +152,14 @@ fn compare_other_nodes(run: &mut Run, up: &mut Up) -> Outcome<Vec<HostFinding>> 
     let nodes = hosts
         .named(names)
         .filter(|host| !host.is_selected || up.selection.has_only(&[&Repositories, &Packages]));
+
     let count = run.findings.differences.len();
     if run.attempt(|run| comparison::compare_settings(run, up, &nodes))?.0.is_err() {
         let why = "a node outside --select could not be compared with the document";
         run.report_unchecked(&run.cluster(), "applied-document", why, "run a plan without --select");
         up.applied.do_not_record();
     }
+
     let all = run.findings.differences.clone();
     let others = run.findings.differences.split_off(count);
     run.findings.differences.extend(others.into_iter().filter(is_identity));
@@ -177,6 +185,7 @@ fn is_confirmed(run: &mut Run, change: &KeyChange, differences: &[HostFinding]) 
         } else {
             None
         };
+
         let wanted = run
             .platform()
             .resolved_addons()
@@ -186,11 +195,13 @@ fn is_confirmed(run: &mut Run, change: &KeyChange, differences: &[HostFinding]) 
         return Ok(record
             .is_some_and(|record| record["data"]["namespace"] != wanted.as_deref().unwrap_or("default")));
     }
+
     if change.key.starts_with("cluster.cni.") {
         let pools = get_json(run, &["get", "ippools.crd.projectcalico.org"])?.unwrap_or_default();
         let sizes = || pools["items"].as_array().into_iter().flatten().map(|pool| &pool["spec"]["blockSize"]);
         return Ok(sizes().any(|size| *size == change.before) && sizes().all(|size| *size != change.after));
     }
+
     // Its keepalived would go on, and claim the virtual address when the others no longer talk to it.
     if let Some(name) = change.item_of("hosts")
         && has_balancer_role(&change.before)
@@ -205,6 +216,7 @@ fn is_confirmed(run: &mut Run, change: &KeyChange, differences: &[HostFinding]) 
     {
         return Ok(true);
     }
+
     if change.key == VIPS {
         return Ok(run
             .seed()
@@ -212,6 +224,7 @@ fn is_confirmed(run: &mut Run, change: &KeyChange, differences: &[HostFinding]) 
             .filter_map(endpoint_address)
             .any(|address| Some(address) != run.platform().api_vip()));
     }
+
     let setting = SETTINGS_OF_KEYS.iter().find(|(key, _)| *key == change.key).map(|(_, setting)| setting);
     Ok(differences.iter().any(|finding| {
         let has_setting =
@@ -235,11 +248,13 @@ fn changed_servers(run: &mut Run, up: &Up) -> Outcome<Vec<KeyChange>> {
         else {
             continue;
         };
+
         let values = running_values(run, &resolved)?;
         for addon in running.addons.iter_mut().filter(|addon| addon.name == name) {
             addon.values.extend(values.clone());
         }
     }
+
     let mut changes = platform::changes(&running, run.platform());
     operators::check_growth(run, &changes)?;
     changes.retain(|change| change.class == ChangeClass::Impossible);

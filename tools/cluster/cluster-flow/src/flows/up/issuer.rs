@@ -58,6 +58,7 @@ fn acme(platform: &Platform, settings: &Value, ca_file: Option<&str>) -> cli::Re
     if let Some(path) = ca_file {
         acme["caBundle"] = BASE64.encode(read_ca(path)?.to_pem().as_bytes()).into();
     }
+
     merge(&mut acme, settings.clone());
     Ok(acme)
 }
@@ -72,6 +73,7 @@ fn ca_secret(path: &str, key_reference: &str) -> cli::Result<Value> {
     if !chain.leaf().is_ca {
         return Err(Error::invalid(context, "this certificate may not sign others"));
     }
+
     let first = chain.first_to_expire();
     if first.not_after <= std::time::SystemTime::now() {
         return Err(Error::invalid(

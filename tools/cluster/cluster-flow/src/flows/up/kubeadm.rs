@@ -25,11 +25,13 @@ impl Kubeadm {
         if paths.is_empty() {
             paths = settings.extra;
         }
+
         let mut extra = Vec::new();
         for (index, path) in paths.iter().enumerate() {
             let file = run.stage_copy(&format!("kubeadm-{index}.yaml"), path);
             extra.extend(run.or_local_problem(file));
         }
+
         let passed_on =
             if run.options.trailing.is_empty() { settings.args } else { run.options.trailing.clone() };
         Self { extra, passed_on }

@@ -29,6 +29,7 @@ pub(super) fn prepare(
     if !(is_verified || run.has_remains_of("approver")) || !changes_setting("kubelet-certificate-authority") {
         return Ok(());
     }
+
     if changes_setting("serverTLSBootstrap") {
         let mut signed = run.platform().without_addons();
         signed.cluster.kubelet_certificates = Some(KubeletCertificates::Signed);
@@ -40,6 +41,7 @@ pub(super) fn prepare(
         let original = run.document.host_text.clone();
         run.stage(HostFile::document().name(), original)?;
     }
+
     if is_verified { await_certificates(run) } else { Ok(()) }
 }
 
@@ -53,6 +55,7 @@ fn await_certificates(run: &mut Run) -> Outcome {
         if nodes.is_empty() {
             return Ok(());
         }
+
         if run.system.now() >= deadline {
             let fix = "select all nodes; `journalctl -u bareplane-approver` on a control plane names refused requests";
             for name in nodes.names() {
@@ -65,6 +68,7 @@ fn await_certificates(run: &mut Run) -> Outcome {
             }
             return run.refuse(1, "the API servers cannot verify the kubelets yet");
         }
+
         run.system.sleep(POLL_INTERVAL)?;
     }
 }

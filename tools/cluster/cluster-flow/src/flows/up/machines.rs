@@ -55,6 +55,7 @@ pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
     if new_nodes.is_empty() || !(up.selects(&Init) || up.selects(&Join)) {
         return Ok(());
     }
+
     let results = run.fan_out(&run.hosts().nodes(), &Remote::system("sh").args(["-c", SURVEY]))?.results()?;
     let machines: BTreeMap<_, _> = results
         .into_iter()
@@ -70,6 +71,7 @@ pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
         check_size(run, up, host, facts);
         check_routes(run, host, facts)?;
     }
+
     for (identity, fix) in IDENTITIES {
         let mut owners = BTreeMap::new();
         for (name, facts) in &machines {
@@ -83,6 +85,7 @@ pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
             }
         }
     }
+
     Ok(())
 }
 
@@ -92,6 +95,7 @@ fn check_processor(run: &mut Run, host: &Host, facts: &Facts) {
     if V2_FLAGS.iter().all(|wanted| flags.split(' ').any(|flag| flag == *wanted)) {
         return;
     }
+
     let fix = "give a virtual machine the processor type x86-64-v2-AES or host";
     if run.platform().cluster.cni.as_ref().is_some_and(|cni| minor(&cni.calico) >= CALICO_NEEDS_V2) {
         run.add_missing(
@@ -123,6 +127,7 @@ fn check_size(run: &mut Run, up: &Up, host: &Host, facts: &Facts) {
             run.add_missing(host.name(), check, why, fix);
         }
     }
+
     if let Some(free) = mebibytes("free").filter(|free| *free < MIN_FREE_MIB) {
         let why = format!("only {free} MiB are free for images, so the kubelet may evict pods");
         let finding = run.finding(host.name(), "disk", why, "enlarge the file system of /var/lib/containerd");
@@ -141,6 +146,7 @@ fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
             .flat_map(platform::Host::addresses)
             .any(|address| Some(address) == gateway)
     };
+
     let mut routes = Vec::new();
     let network = &run.platform().network;
     for (list, services) in lists.into_iter().zip([network.service_cidr, network.service_cidr6]) {
@@ -153,9 +159,11 @@ fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
         }
         routes.extend(list.into_iter().filter(|route| !is_through_node(route)));
     }
+
     if routes.is_empty() {
         return Ok(());
     }
+
     let file = run.work.write("routes.json", Value::from(routes).to_string())?;
     let command = ["net-plan", "check", "--routes", &file, &run.work.verbatim_copy()];
     let reply = run.local_silently(&command, None)?;
@@ -163,6 +171,7 @@ fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
         run.report.messages(&reply.messages);
         run.report_unchecked(host.name(), "route", "its routes are not checked", "see `ip route` on it");
     }
+
     let findings = reply.findings()?;
     for finding in findings.iter().filter(|finding| finding.check == "route") {
         let fix =

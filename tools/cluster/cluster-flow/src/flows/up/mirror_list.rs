@@ -38,6 +38,7 @@ fn packages(platform: &Platform) -> Vec<Artifact> {
     let mut versions: Vec<_> = platform.host_entries().map(|host| host.kubernetes).collect();
     versions.sort();
     versions.dedup();
+
     let mut list: Vec<_> = versions
         .iter()
         .flat_map(|version| {
@@ -48,11 +49,13 @@ fn packages(platform: &Platform) -> Vec<Artifact> {
     list.extend(
         ["cri-tools", "kubernetes-cni"].map(|name| package(name, None, "kubernetes", "cluster.kubernetes")),
     );
+
     let containerd = platform.cluster.runtime.as_ref().map(|runtime| &*runtime.containerd);
     list.push(match platform.packages.docker {
         Some(_) => package("containerd.io", containerd, "docker", "cluster.runtime"),
         None => package("containerd", containerd, "distribution", "cluster.runtime"),
     });
+
     let has_balancers = platform.with_role(Role::Lb).next().is_some();
     for (is_needed, names, key) in [
         (true, "conntrack ethtool iproute2 iptables nftables socat", "hosts"),
@@ -64,6 +67,7 @@ fn packages(platform: &Platform) -> Vec<Artifact> {
             names.split(' ').filter(|_| is_needed).map(|name| package(name, None, "distribution", key)),
         );
     }
+
     list.extend(
         platform
             .host_image
@@ -103,6 +107,7 @@ fn kubernetes_images(run: &mut Run) -> Outcome<Vec<String>> {
             fix,
         );
     }
+
     Ok(references.into_iter().collect())
 }
 
@@ -110,6 +115,7 @@ pub(super) fn print(run: &mut Run) -> Outcome {
     let platform = &run.platform().clone();
     let mut list = packages(platform);
     list.extend(kubernetes_images(run)?.iter().map(|reference| image(reference, "cluster.kubernetes")));
+
     let out = option("out", Some(run.work.path("downloads")));
     let (status, downloads) = cluster_download(run, "calico,addons", &out)?;
     run.findings.add_local_status(status);
@@ -118,11 +124,13 @@ pub(super) fn print(run: &mut Run) -> Outcome {
             run.local_output(&["calico-cidr", "set", "--platform", &run.work.snapshot(), &calico.path])?;
         list.extend(images::of_manifest(&manifest).iter().map(|reference| image(reference, "cluster.cni")));
     }
+
     for addon in platform.resolved_addons().iter().filter(|addon| !addon.remove) {
         let key = format!("addons.{}", addon.name);
         list.extend(addon.chart.iter().map(|chart| {
             artifact(ArtifactKind::Chart, chart, addon.version.as_deref(), addon.repo.as_deref(), &key)
         }));
+
         let files = addon_files::stage_files(run, addon, &downloads)?;
         match addon_files::images_of(run, addon, &files)? {
             Some(references) => list.extend(references.iter().map(|reference| image(reference, &key))),
@@ -134,11 +142,13 @@ pub(super) fn print(run: &mut Run) -> Outcome {
             ),
         }
     }
+
     let traffic = if platform.cluster.skip_checks.iter().any(|check| check == "traffic") {
         None
     } else {
         Some(platform.busybox_image())
     };
+
     let updater = platform.image_updates.as_ref().map(|updates| &*updates.image);
     for (reference, key) in [
         (traffic.as_deref(), "cluster.skip_checks"),
@@ -147,6 +157,7 @@ pub(super) fn print(run: &mut Run) -> Outcome {
     ] {
         list.extend(reference.map(|reference| image(reference, key)));
     }
+
     let mut seen = std::collections::BTreeSet::new();
     list.retain(|item| seen.insert((item.name.clone(), item.version.clone())));
     run.report.lines(list.iter().map(|item| serde_json::to_string(item).unwrap_or_default()));

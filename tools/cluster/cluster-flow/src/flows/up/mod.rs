@@ -94,23 +94,27 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     if args.mirror_list {
         return mirror_list::print(run);
     }
+
     let selection = Selection::parse(args.part.as_deref())?;
     if args.test_alarm
         && (run.is_plan() || !selection.has(&parts::Monitoring) || run.platform().monitoring.is_none())
     {
         return run.refuse(2, "--test-alarm needs an apply of the part monitoring");
     }
+
     let addons = run.platform().resolved_addons();
     if let Some((name, _)) =
         args.delete_data.iter().find(|(name, _)| addons.iter().all(|addon| addon.name != *name))
     {
         return run.refuse(2, format!("--delete-data: the document has no add-on {name}"));
     }
+
     run.give_notice("set up, upgrade or reconfigure all hosts of")?;
     run.roll_options.extend(args.drain.to_words());
     if let Some(list) = &args.skip_checks {
         run.skipped_checks = list.split(',').map(str::to_owned).collect();
     }
+
     let kubeadm = Kubeadm::stage(run, args.extra);
     prerequisites::check_document(run, &selection, &kubeadm)?;
     let mut up = Up {
@@ -128,6 +132,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
         upgrading: Hosts::default(),
         resumed: Hosts::default(),
     };
+
     let directory = Directory::read(run);
     let kubeconfig = parts::Kubeconfig::new(run, args.kubeconfig_out.as_deref());
     let list =
@@ -136,12 +141,14 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     up.has_local_commands = prerequisites::check_local_commands(run, &up, &parts);
     run.announce_preflight("preflight", &parts);
     if run.findings.has_local_failure() { run.log_in() } else { up.survey(run, &parts, args.part.clone()) }?;
+
     if args.part.is_some() {
         for name in up.selection.idle_parts(run) {
             run.report
                 .message(format!("the part {name} has nothing to do: the document does not ask for it"));
         }
     }
+
     // The order depends on the hosts' state.
     let parts = list(run, &up);
     run.run_parts_and(&mut up, &parts, |run, up, name| up.applied.finish_part(run, name))?;
@@ -158,10 +165,12 @@ impl Up {
         prerequisites::check_networks(run)?;
         self.sources.download(run)?;
         run.log_in_and_lock()?;
+
         // A control plane without a login may be the one that has the CA.
         if run.is_running() || run.has_logins() {
             run.check_authorities(&run.hosts())?;
         }
+
         self.applied = Applied::read(run, part_list)?;
         defaults::settle(run, &self.selection, self.applied.platform.as_ref())?;
         self.is_runnable = prerequisites::check_host_commands(run, self, parts)?;
@@ -174,6 +183,7 @@ impl Up {
             departures::check(run, self)?;
             self.applied.summarize(run);
         }
+
         prerequisites::check_new_cluster(run, &self.selection);
         Ok(())
     }

@@ -83,5 +83,6 @@ pub(super) fn check_growth(run: &mut Run, changes: &[KeyChange]) -> Outcome {
             run.add_danger(&plain_key(&change.key), run.finding(&run.cluster(), "no-effect", why, fix));
         }
     }
+
     Ok(())
 }

@@ -24,6 +24,7 @@ pub(super) fn check_document(run: &mut Run, selection: &Selection, kubeadm: &Kub
     for warning in platform::warnings(&run.document.text) {
         run.report.message(format!("{}: {warning}", run.document.path));
     }
+
     let mut problems = platform::setup_problems(&run.document.text);
     problems.retain(|found| {
         selection.has_name(found.part)
@@ -33,6 +34,7 @@ pub(super) fn check_document(run: &mut Run, selection: &Selection, kubeadm: &Kub
     if problems.is_empty() {
         return Ok(());
     }
+
     Err(Error::invalid_all(
         format!("reading {}", run.document.path),
         problems.into_iter().map(|found| found.problem),
@@ -54,6 +56,7 @@ pub(super) fn check_local_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) ->
         )
         .locally_if(is_copied || up.sources.is_download_due(), &["cluster-download"])
         .locally_if(is_copied, &["repo-setup", "node-step"]);
+
     let mut absent: Vec<(String, Vec<&str>)> = Vec::new();
     for commands in commands_of(run, parts).into_iter().chain([shared]) {
         let copied = commands.remote.iter().filter(|_| is_copied).map(|(_, name)| name);
@@ -66,6 +69,7 @@ pub(super) fn check_local_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) ->
             }
         }
     }
+
     for (hint, names) in &absent {
         run.add_local_problem(format!("not in the PATH: {}; {hint}", names.join(" ")));
     }
@@ -100,6 +104,7 @@ pub(super) fn check_host_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) -> 
         run.provide_commands(&hosts, &["node-step"])?;
         Remote::host_script("runnable").arg(format!("{dir}/node-step"))
     };
+
     let mut findings = run.query(&hosts, &check)?.findings()?;
     if findings.is_empty() {
         let outdated = run.find_node_step(&hosts, &dir)?;
@@ -110,6 +115,7 @@ pub(super) fn check_host_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) -> 
                 .map(|name| run.finding(name, "commands", why, "install this release on the host")),
         );
     }
+
     let is_runnable = findings.is_empty();
     run.findings.missing.extend(findings);
     Ok(is_runnable)
@@ -128,6 +134,7 @@ pub(super) fn check_new_cluster(run: &mut Run, selection: &Selection) {
     if run.options.select.is_none() || run.is_running() || !starts_cluster {
         return;
     }
+
     for name in run.inventory.control_planes().filter(|host| host.state.is_none()).names() {
         let why = "no other control plane has joined, and this one may hold the cluster";
         run.add_missing(name, "unreachable", why, "bring it back, or remove it from the document");
@@ -136,6 +143,7 @@ pub(super) fn check_new_cluster(run: &mut Run, selection: &Selection) {
         let why = "the cluster does not exist yet, and its first control plane is not selected";
         run.add_missing(name, "selection", why, "add it to --select");
     }
+
     if selection.has(&Init)
         && seed.iter().all(|host| host.ca().is_none())
         && balancers.selected().is_empty()

@@ -68,6 +68,7 @@ pub(super) fn on_server(
             run.cluster()
         ));
     }
+
     run_on_server(run, server, &[command, words(args)].concat())
 }
 
@@ -82,6 +83,7 @@ pub(super) fn run_on_server(run: &mut Run, server: &str, command: &[impl AsRef<s
             _ => run.report.lines([line]),
         }
     }
+
     run.findings.is_unresolved |= reply.status != 0;
     match reply.status {
         0 | 1 => {}
@@ -92,6 +94,7 @@ pub(super) fn run_on_server(run: &mut Run, server: &str, command: &[impl AsRef<s
         }
         status => return Err(Stop::Status(status)),
     }
+
     Ok(reply)
 }
 
@@ -111,6 +114,7 @@ pub(super) fn stage_agent_files(run: &mut Run, section: &str) -> Outcome<Vec<Hos
         &snapshot,
         &document,
     ])?;
+
     run.findings.add_local_status(reply.status);
     let mut files = Vec::new();
     for entry in fs::read_dir(&dir).context("reading the agents' files")?.flatten() {

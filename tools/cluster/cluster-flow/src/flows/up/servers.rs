@@ -13,6 +13,7 @@ pub(super) fn try_plan(run: &mut Run, server: &str, plan: &[&str]) -> Outcome {
     if run.is_plan() {
         return Ok(());
     }
+
     let reply = run.local_silently(&[plan, &["--platform", &run.work.snapshot()]].concat(), None)?;
     if reply.status > 1 {
         let reason = reply.messages.lines().find(|line| !line.starts_with("hint")).unwrap_or_default();
@@ -23,6 +24,7 @@ pub(super) fn try_plan(run: &mut Run, server: &str, plan: &[&str]) -> Outcome {
         run.report
             .messages(reply.messages.lines().find(|line| line.starts_with("hint: ")).unwrap_or(&own_hint));
     }
+
     Ok(())
 }
 
@@ -37,6 +39,7 @@ pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
         option("ca-file", login.ca_file.clone()),
         words(&["--", "true"]),
     ];
+
     // Git would prefer a login in the operator's .netrc, which the job does not have.
     let without_home = words(&["env", &format!("HOME={}", run.work.create_dir("home")?)]);
     match error_code(run, &without_home, &command.concat())?.as_deref() {
@@ -52,6 +55,7 @@ pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
         }
         Some(reason) => run.report.message(format!("logins.charts is not checked: {reason}")),
     }
+
     Ok(())
 }
 
@@ -60,13 +64,16 @@ pub(super) fn error_code(run: &Run, wrapper: &[String], command: &[String]) -> O
     if run.system.find(&command[0]).is_none() {
         return Ok(Some(format!("{} is not installed", command[0])));
     }
+
     let reply = run.local_silently(&[wrapper, command].concat(), None)?;
     let record: Value =
         serde_json::from_str(reply.text.lines().next_back().unwrap_or_default()).unwrap_or_default();
+
     // chart-push has the code only in its message.
     let code = ["auth", "not_found", "no_match"]
         .into_iter()
         .find(|code| record["error"] == *code || reply.messages.contains(&format!(": {code}: ")));
+
     // tag-watch reports the failure of the registry, which a site without internet cannot reach. It warns of a mirror's
     // failure, and passes over a mirror that lacks the image in silence.
     let has_mirror = command.iter().any(|word| word.starts_with("--registry-mirror"));
@@ -86,6 +93,7 @@ pub(super) fn error_code(run: &Run, wrapper: &[String], command: &[String]) -> O
             }
         }
     };
+
     if reply.status == 0 {
         return Ok(None);
     }

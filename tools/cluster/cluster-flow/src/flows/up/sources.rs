@@ -78,6 +78,7 @@ fn refuse_private_key(path: &str) -> cli::Result<()> {
         )
         .hint("give a file with only the public key, as `gpg --export` writes it"));
     }
+
     Ok(())
 }
 
@@ -130,6 +131,7 @@ impl Sources {
             path.inspect(|path| source.stage(run, path));
             source
         };
+
         Self {
             kubernetes_key: source("kubernetes-key", "kubernetes.key", args.key, wants_kubernetes),
             docker_key: source("docker-key", "docker.key", args.docker_key, wants_docker),
@@ -158,6 +160,7 @@ impl Sources {
                 }
                 (status, _) => return Err(Stop::Status(status)),
             };
+
             for source in wanted {
                 source.state = State::Unavailable;
                 if let Some(download) = downloads.iter().find(|download| download.name == source.name) {
@@ -174,6 +177,7 @@ impl Sources {
                 }
             }
         }
+
         if let (Some(path), None) = (self.calico.path(), &self.calico_manifest) {
             let manifest =
                 run.local_output(&["calico-cidr", "set", "--platform", &run.work.snapshot(), path])?;
@@ -234,12 +238,14 @@ pub(super) fn check_and_complete(run: &mut Run, up: &mut Up) -> Outcome {
     let mut of_new_nodes = check_packages(run, up, &hosts.new_nodes(), Some(Nodes::New))?;
     let of_joined = check_packages(run, up, &hosts.joined(), Some(Nodes::Joined))?;
     let of_balancers = check_packages(run, up, &hosts.balancers().without(&hosts.nodes()), None)?;
+
     if up.selects(&Repositories) {
         let lacks =
             |check: &str| of_new_nodes.iter().any(|finding| finding.is_failing() && finding.check == check);
         up.sources.kubernetes_key.request_if(lacks("kubernetes-packages"));
         up.sources.docker_key.request_if(lacks("containerd"));
     }
+
     let needs_manifest = calico::needs_upstream_manifest(run, up)?;
     up.sources.calico.request_if(needs_manifest);
     let repositories = up.sources.keys(Nodes::New).0;
@@ -247,6 +253,7 @@ pub(super) fn check_and_complete(run: &mut Run, up: &mut Up) -> Outcome {
     if up.sources.keys(Nodes::New).0 != repositories {
         of_new_nodes = check_packages(run, up, &hosts.new_nodes(), Some(Nodes::New))?;
     }
+
     run.findings.missing.extend([of_new_nodes, of_joined, of_balancers].concat());
     Ok(())
 }
@@ -263,6 +270,7 @@ fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -
             roles.push("backed-up");
         }
     }
+
     let roles = roles.join(",");
 
     let setup =
@@ -270,6 +278,7 @@ fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -
     if roles.is_empty() && setup.is_empty() {
         return Ok(Vec::new());
     }
+
     let containerd = nodes.map_or_default(|_| up.sources.containerd(run));
     let command = Remote::node_step("sources", Verb::Plan)
         .using(if setup.is_empty() { &[] } else { &["repo-setup"] })

@@ -29,6 +29,7 @@ impl Identity {
             return Err(pki::x509::Error::DamagedCertificate.in_file(path.as_ref()))
                 .context("reading tls.cert_file");
         }
+
         let key = read_private_key(&tls.key, "tls.key")?;
         key.public_key().context("reading tls.key")?;
         let chain =
@@ -43,9 +44,11 @@ impl Identity {
                 "remove it, or add the intermediate certificate that is missing below it",
             );
         }
+
         for (defect, hint) in defects(&chain, now) {
             check_danger(platform, "tls.cert_file", format!("{path}: {defect}"), hint)?;
         }
+
         let first = chain.first_to_expire();
         if (now..now + EXPIRY_WARNING).contains(&first.not_after) {
             let end = cli::rfc3339(first.not_after);
@@ -84,6 +87,7 @@ impl Identity {
             "volumes": [],
             "extraObjects": [],
         });
+
         add_defaults(values, defaults);
         let provider = &values["providers"]["file"];
         let is_in_effect = provider["enabled"] == true
@@ -92,6 +96,7 @@ impl Identity {
             && values["tlsStore"]["default"].is_null()
             && values["volumes"].is_array()
             && values["extraObjects"].is_array();
+
         if !is_in_effect {
             let hint = "write providers.file.content as a mapping, and remove your own default certificate";
             return Err(Error::invalid(
@@ -100,6 +105,7 @@ impl Identity {
             )
             .hint(hint));
         }
+
         append(values, "/volumes", json!({"name": SECRET, "mountPath": MOUNT_PATH, "type": "secret"}));
         append(values, "/extraObjects", self.secret());
         Ok(())
@@ -113,6 +119,7 @@ fn defects(chain: &Chain, now: SystemTime) -> Vec<(String, &'static str)> {
         let defect = "its certificate has no subject alternative name, so clients refuse it".to_owned();
         defects.push((defect, "issue one with the names and addresses that clients use"));
     }
+
     for early in chain.certificates().iter().filter(|certificate| certificate.not_before > now) {
         let defect = format!(
             "{} is valid only from {}, so clients refuse it",
@@ -121,6 +128,7 @@ fn defects(chain: &Chain, now: SystemTime) -> Vec<(String, &'static str)> {
         );
         defects.push((defect, "correct the clock of this machine, or of the one that issued it"));
     }
+
     let first = chain.first_to_expire();
     let end = cli::rfc3339(first.not_after);
     if first.not_after <= now {

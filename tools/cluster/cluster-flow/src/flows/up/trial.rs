@@ -29,6 +29,7 @@ impl Trial {
             outcome?;
             run.step(batch, &Remote::node_step("confirm", Verb::Apply))?;
         }
+
         Ok(())
     }
 
@@ -42,6 +43,7 @@ impl Trial {
                 run.finding(&login.host, "lockout", "a new login fails after the change", self.lockout_fix);
             run.report.records(&[finding.with_values(Some(&login.failure_reason()), None)]);
         }
+
         if passed.len() < hosts.len() {
             return Err(Stop::Status(1));
         }

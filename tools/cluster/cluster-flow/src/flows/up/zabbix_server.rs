@@ -34,6 +34,7 @@ pub(super) fn prepare(run: &mut Run, address: IpAddr) -> Outcome<Option<HostFile
         }
         None => create_secrets(run, address)?,
     };
+
     if secrets.address != address {
         (secrets.certificate, secrets.key) = create_certificate(run, address)?;
         secrets.address = address;
@@ -63,6 +64,7 @@ fn read_secrets(run: &mut Run) -> Outcome<Option<Secrets>> {
             return Ok(Some(secrets));
         }
     }
+
     Ok(None)
 }
 
@@ -71,6 +73,7 @@ fn create_secrets(run: &mut Run, address: IpAddr) -> Outcome<Secrets> {
     let mut random = |bytes: &str| -> Outcome<String> {
         Ok(run.local_output(&["openssl", "rand", "-hex", bytes])?.trim().to_owned())
     };
+
     Ok(Secrets {
         version: Secrets::VERSION,
         admin_password: random("16")?,
@@ -94,6 +97,7 @@ fn create_certificate(run: &mut Run, address: IpAddr) -> Outcome<(String, String
         "openssl req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256".split(' ').collect();
     command.extend(["-days", CERTIFICATE_DAYS, "-subj", &subject, "-keyout", &key_path]);
     command.extend(["-addext", &names, "-addext", "basicConstraints=critical,CA:FALSE"]);
+
     let reply = run.local_silently(&command, None)?;
     if reply.status != 0 {
         return Err(Error::unavailable("creating Zabbix's certificate", reply.messages.trim()).into());
@@ -118,6 +122,7 @@ fn save_for_operator(run: &Run, secrets: &Secrets) -> cli::Result<()> {
         let line = format!("{}\n", content.trim_end());
         files::replace(&path, line.as_bytes(), &Attributes::mode(0o600)).context(&context)?;
     }
+
     Ok(())
 }
 
@@ -143,6 +148,7 @@ fn stage_dump(run: &mut Run, monitor: &Hosts) -> Outcome<Option<HostFile>> {
     for (_, host) in run.hosts().control_planes().one_by_one() {
         copies.extend(dump_time(run, &host)?.map(|time| (time, host)));
     }
+
     let Some((_, newest)) = copies.into_iter().max_by_key(|(time, _)| *time) else { return Ok(None) };
 
     let text = run.output(&newest, &Remote::system("base64").args(["--wrap=0", DUMP_PATH]))?;
@@ -166,6 +172,7 @@ pub(super) fn converge(run: &mut Run, hosts: &Hosts, secrets: &HostFile, verb: V
         let certificates = sections::read_ca(&path)?.to_pem();
         command = command.arg(Arg::File("--mail-ca=", run.stage("zabbix-mail-ca.crt", certificates)?));
     }
+
     run.step(&monitor, &command.timeout(NO_TIME_LIMIT))
 }
 
@@ -185,6 +192,7 @@ pub(super) fn start_dumps(run: &mut Run, hosts: &Hosts) -> Outcome {
             }
         }
     }
+
     Ok(())
 }
 

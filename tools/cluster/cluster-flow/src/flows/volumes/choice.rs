@@ -65,6 +65,7 @@ pub(super) fn choose(
     if let Some(node) = target.unreachable_nodes.first() {
         return Err(Refusal::UnreachableNode(node.clone()));
     }
+
     // A copy gets the output as a file, on which no workload is about to start.
     if backup.content == Content::Output && !state.has_restore_command && request.copy.is_none() {
         return Err(Refusal::NoRestoreCommand);
@@ -109,6 +110,7 @@ fn choose_backup<'a>(
             return Err(Refusal::SeveralOrigins(times));
         }
     }
+
     candidates.pop().ok_or(Refusal::NoBackup)
 }
 

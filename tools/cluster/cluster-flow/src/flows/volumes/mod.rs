@@ -57,6 +57,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     if args.copy.is_some() && args.claims.len() != 1 {
         return Err(usage_error(&run.flow, "--as is for one --claim").into());
     }
+
     let keys = Keys::fetch(run, &args.identity)?;
 
     // Only a control plane and the nodes of the volumes are needed, so a dead worker does not count.
@@ -84,11 +85,13 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     for finding in unread {
         run.add_danger(&format!("repositories.{}", finding.target), finding);
     }
+
     let states = steps::survey(run, &seed)?;
     let plan = plan::make(run, &args, &states, &backups);
     if run.is_plan() {
         plan.print(run);
     }
+
     run.report_missing()?;
     if run.is_plan() || plan.claims().is_empty() {
         return Ok(());
@@ -114,6 +117,7 @@ fn apply(run: &mut Run, seed: &Hosts, keys: &Keys, plan: &Plan) -> Outcome {
     if !restored.is_empty() {
         run.step(seed, &claims_step("bind", &restored))?;
     }
+
     let mut untouched = Vec::new();
     for planned in &plan.restores {
         match restore_one(run, seed, keys, planned)? {
@@ -140,6 +144,7 @@ fn give_up(run: &mut Run, seed: &Hosts, plan: &Plan, restored: &[String], untouc
     if !restored.is_empty() {
         run.step(seed, &claims_step("release", restored).arg("--no-wait"))?;
     }
+
     run.refuse(
         3,
         "the pods of the claims that are not restored stay stopped; correct the cause, and run this again",
@@ -159,6 +164,7 @@ fn restore_one(run: &mut Run, seed: &Hosts, keys: &Keys, planned: &Planned) -> O
         if planned.was_interrupted { Attempt::Uncertain } else { Attempt::Untouched };
     let (result, lines) = run.attempt(|run| mount(run, seed, planned))?;
     run.report.replay(&lines);
+
     let Ok((restore, node)) = result else { return Ok(failure_before_writing) };
 
     let record = steps::stage_restore(run, &restore)?;
@@ -167,6 +173,7 @@ fn restore_one(run: &mut Run, seed: &Hosts, keys: &Keys, planned: &Planned) -> O
         Remote::command("backup-store", "restore-volume").args([key, record.clone()]).timeout(NO_TIME_LIMIT);
     let reply = run.try_on(&node, &fill, Negative::Failure)?;
     run.report.lines(reply.text.lines());
+
     match reply.status {
         0 => {}
         1 => return Ok(Attempt::Untouched),

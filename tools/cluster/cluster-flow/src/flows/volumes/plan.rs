@@ -53,6 +53,7 @@ pub(super) fn make(run: &mut Run, args: &Args, states: &[ClaimState], backups: &
     if args.lost {
         selected = lost_claims(run, states);
     }
+
     selected.sort_by(|one, other| one.claim.cmp(&other.claim));
     selected.dedup();
 
@@ -81,6 +82,7 @@ pub(super) fn make(run: &mut Run, args: &Args, states: &[ClaimState], backups: &
             Err(refusal) => run.findings.missing.push(describe(run, target, &refusal)),
         }
     }
+
     plan
 }
 
@@ -98,6 +100,7 @@ fn lost_claims(run: &mut Run, states: &[ClaimState]) -> Vec<ClaimState> {
             run.report_unresolved(&[describe(run, state, &Refusal::UnreachableNode(node.clone()))]);
         }
     }
+
     lost
 }
 

@@ -35,6 +35,7 @@ impl Keys {
             &path,
             &document,
         ])?;
+
         if reply.status > 1 {
             return run.stop_with(&reply);
         }

@@ -53,6 +53,7 @@ pub(super) fn concatenate_haproxy_files(files: &[SourceFile]) -> Vec<SourceFile>
         let is_haproxy = |file: &SourceFile| Format::detect(file) == Some(Format::Haproxy);
         let has_section =
             |keyword: &str| file.text.lines().any(|line| line.split_whitespace().next() == Some(keyword));
+
         match merged_files.last_mut() {
             Some(previous)
                 if is_haproxy(previous)
@@ -65,5 +66,6 @@ pub(super) fn concatenate_haproxy_files(files: &[SourceFile]) -> Vec<SourceFile>
             _ => merged_files.push(file.clone()),
         }
     }
+
     merged_files
 }

@@ -61,11 +61,13 @@ pub fn lint_files(tool: &str, files: &[SourceFile]) -> Result<Vec<Finding>, Vec<
     for file in files.iter().filter(|file| matches!(Format::detect(file), Some(Format::Haproxy))) {
         haproxy::lint_final_newline(file, &mut Report { tool, file: &file.name, findings: &mut findings });
     }
+
     let files = concatenate_haproxy_files(files);
     let parsed_files = ParsedFiles::parse(&files)?;
     for file in &parsed_files.scripts {
         script::lint(file, &parsed_files, &mut Report { tool, file: &file.name, findings: &mut findings });
     }
+
     let mut local_addresses = Vec::new();
     for (file, config) in &parsed_files.keepalived_configs {
         keepalived::lint(config, &mut Report { tool, file: &file.name, findings: &mut findings });
@@ -78,9 +80,11 @@ pub fn lint_files(tool: &str, files: &[SourceFile]) -> Result<Vec<Finding>, Vec<
             &mut Report { tool, file: &file.name, findings: &mut findings },
         );
     }
+
     pair::lint(tool, &parsed_files.keepalived_configs, &mut findings);
     prediction::lint_dead_haproxy(tool, &parsed_files, &mut findings);
     prediction::lint_api_down(tool, &parsed_files, &mut findings);
+
     let order = |finding: &Finding| files.iter().position(|file| Some(&file.name) == finding.file.as_ref());
     findings.sort_by_key(|finding| (order(finding), finding.line));
     for finding in &mut findings {
@@ -91,6 +95,7 @@ pub fn lint_files(tool: &str, files: &[SourceFile]) -> Result<Vec<Finding>, Vec<
             finding.line = Some(line);
         }
     }
+
     Ok(findings)
 }
 
@@ -120,6 +125,7 @@ impl<'a> ParsedFiles<'a> {
             scripts: Vec::new(),
             units: Vec::new(),
         };
+
         let mut errors = Vec::new();
         for file in files {
             let parse_error = |error: Option<conf::Error>| {
@@ -141,6 +147,7 @@ impl<'a> ParsedFiles<'a> {
                 None => errors.push(parse_error(None)),
             }
         }
+
         if errors.is_empty() { Ok(parsed_files) } else { Err(errors) }
     }
 }
@@ -169,17 +176,21 @@ impl Format {
         let interpreter =
             file.text.trim_start().strip_prefix("#!").unwrap_or_default().trim_start_matches(' ');
         let has_script_suffix = file.name.rsplit_once('.').is_some_and(|(_, suffix)| suffix == "sh");
+
         // The first line of a keepalived.conf may be a comment with the file's own path.
         if has_script_suffix || interpreter.starts_with('/') && !interpreter.starts_with("/etc/") {
             return Some(Self::Script);
         }
+
         let mut lines = file.text.lines().map(str::trim);
         if lines.any(|line| line == "[Service]") {
             return Some(Self::Unit);
         }
+
         let starts_with_any = |line: &str, keywords: &[&str]| {
             line.split([' ', '\t', '{']).next().is_some_and(|word| keywords.contains(&word))
         };
+
         file.text.lines().map(str::trim_start).find_map(|line| {
             if starts_with_any(line, &["global", "defaults", "frontend", "backend", "listen"]) {
                 Some(Self::Haproxy)

@@ -175,6 +175,7 @@ pub(super) fn group_by_router<'a>(configs: &'a [(&'a SourceFile, Config)]) -> Ve
             }
         }
     }
+
     routers
 }
 
@@ -184,6 +185,7 @@ pub(super) fn lint(tool: &str, configs: &[(&SourceFile, Config)], findings: &mut
             let mut report = Report { tool, file: &file.name, findings };
             lint_unicast_peers(instance, members, &mut report);
             lint_weights(instance, members, &mut report);
+
             if index > 0 {
                 lint_differences(instance, &members[0], &mut report);
                 let equal_priority_member =
@@ -209,11 +211,13 @@ fn lint_weights(instance: &Instance, members: &[RouterMember], report: &mut Repo
     let Some(next_priority) = others().map(|other| other.priority).max() else { return };
     let mut tracks = Track::all_of(instance);
     tracks.retain(|track| track.ignored_because.is_none() && track.kind != "track_bfd");
+
     // A check without a weight releases the address. `nopreempt` and priority 255 have their own rules.
     let only_lowers_priority = !tracks.is_empty() && tracks.iter().all(|track| track.weight != 0);
     if !only_lowers_priority || instance.priority == 255 || !instance.preempts() {
         return;
     }
+
     let total_weight: u32 = tracks.iter().map(|track| track.weight.unsigned_abs()).sum();
     if !others().any(Instance::preempts) {
         report_at(
@@ -239,6 +243,7 @@ fn lint_unicast_peers(instance: &Instance, members: &[RouterMember], report: &mu
         }
         return;
     }
+
     let peers = instance.peers();
     match instance.source_address() {
         None => report_at(&MISSING_UNICAST_SOURCE, instance, "unicast_peer", String::new(), report),
@@ -247,6 +252,7 @@ fn lint_unicast_peers(instance: &Instance, members: &[RouterMember], report: &mu
         }
         Some(_) => {}
     }
+
     for peer_address in members.iter().filter_map(|(_, peer_address)| peer_address.source_address()) {
         if Some(peer_address) != instance.source_address() && !peers.contains(&peer_address) {
             report_at(
@@ -267,6 +273,7 @@ fn lint_differences(instance: &Instance, (first_file, first_instance): &RouterMe
             format!("{}, but {} in {}", instance.vrid(), first_instance.vrid(), first_file.name);
         report_at(&VRID_MISMATCH, instance, "virtual_router_id", current_setting, report);
     }
+
     // The finding must not reveal the passwords.
     if instance.version == first_instance.version
         && instance.authentication() != first_instance.authentication()
@@ -279,6 +286,7 @@ fn lint_differences(instance: &Instance, (first_file, first_instance): &RouterMe
             report,
         );
     }
+
     if let Some(source) =
         instance.source_address().filter(|source| first_instance.source_address() == Some(*source))
     {
@@ -290,6 +298,7 @@ fn lint_differences(instance: &Instance, (first_file, first_instance): &RouterMe
             report,
         );
     }
+
     // In version 3, a backup adopts the master's interval.
     if instance.version == VrrpVersion::V2
         && instance.effective_advert_ms() != first_instance.effective_advert_ms()
@@ -303,12 +312,14 @@ fn lint_differences(instance: &Instance, (first_file, first_instance): &RouterMe
             format!("{:?}, but {:?} in {}", instance.version, first_instance.version, first_file.name);
         report_at(&VRRP_VERSION_MISMATCH, instance, "version", current_setting, report);
     }
+
     let addresses = instance.address_set();
     let first_addresses = first_instance.address_set();
     if addresses != first_addresses {
         let current_setting = format!("{addresses:?}, but {first_addresses:?} in {}", first_file.name);
         report_at(&VIRTUAL_ADDRESS_MISMATCH, instance, "virtual_ipaddress", current_setting, report);
     }
+
     if instance.starts_as_master() && first_instance.starts_as_master() {
         report_at(
             &MULTIPLE_MASTERS,

@@ -127,6 +127,7 @@ pub(super) fn lint(file: &SourceFile, files: &ParsedFiles, report: &mut Report) 
     let commands = commands(files);
     let is_executed =
         commands.iter().any(|args| args.first().is_some_and(|program| base_name(program) == name));
+
     // A file that a shell reads needs no interpreter of its own.
     let is_read_by_shell = commands.iter().flatten().any(|argument| argument.contains(name))
         || files.scripts.iter().any(|other| other.name != file.name && other.text.contains(name));
@@ -135,6 +136,7 @@ pub(super) fn lint(file: &SourceFile, files: &ParsedFiles, report: &mut Report) 
     {
         report.add_finding(&NO_INTERPRETER, Some(1), problem);
     }
+
     let mut lines = (1..).zip(file.text.lines().map(str::trim));
     while let Some((line_number, line)) = lines.next() {
         let mut command = line.to_owned();
@@ -153,6 +155,7 @@ pub(super) fn invocation_problem(statement: &Node) -> Option<String> {
         matches!(word.as_str(), "|" | "||" | "&&" | ";")
             || word.trim_start_matches(['1', '2', '&']).starts_with('>')
     };
+
     if !statement.word(2).is_empty() {
         Some(format!("`{}` and what follows is dropped", statement.word(2)))
     } else if let Some(builtin) = args.first().filter(|program| SHELL_BUILTINS.contains(&program.as_str())) {
@@ -175,6 +178,7 @@ pub(super) fn lint_invocation(statement: &Node, report: &mut Report) {
             problem,
         );
     }
+
     lint_command(statement.word(1), "", statement.line, report);
 }
 
@@ -200,6 +204,7 @@ fn lint_command(line: &str, script_text: &str, line_number: u32, report: &mut Re
                         .is_some_and(|cluster| !cluster.starts_with('-') && cluster.contains(short_option))
             })
         };
+
         let runs_program = |name: &str| command_args.iter().any(|word| word.rsplit('/').next() == Some(name));
         let mut add_finding = |rule: &Rule| report.add_finding(rule, Some(line_number), line);
         if runs_program("curl") {
@@ -209,6 +214,7 @@ fn lint_command(line: &str, script_text: &str, line_number: u32, report: &mut Re
             if has_option("--insecure", 'k') {
                 add_finding(&CURL_INSECURE);
             }
+
             if !has_option("--max-time", 'm') {
                 let has_target =
                     ["://", "localhost", "127.0.0.1", "$"].iter().any(|part| line.contains(part));
@@ -217,6 +223,7 @@ fn lint_command(line: &str, script_text: &str, line_number: u32, report: &mut Re
                 let may_have_deadline = has_wrapper || may_expand_to_deadline(line, script_text);
                 add_finding(&CURL_WITHOUT_TIMEOUT.failing_if(has_target && !may_have_deadline));
             }
+
             if command_args
                 .iter()
                 .any(|word| word.contains("://") && word.split("://").nth(1).is_some_and(is_root_url))
@@ -224,6 +231,7 @@ fn lint_command(line: &str, script_text: &str, line_number: u32, report: &mut Re
                 add_finding(&CHECKS_ROOT_PATH);
             }
         }
+
         let greps_addresses = (runs_program("ip") || runs_program("ifconfig")) && runs_program("grep");
         if greps_addresses && !(has_option("--word-regexp", 'w') && has_option("--fixed-strings", 'F')) {
             add_finding(&INEXACT_ADDRESS_GREP);

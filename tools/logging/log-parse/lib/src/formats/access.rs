@@ -26,6 +26,7 @@ pub(super) fn parse<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     if status.len() != 3 || !is_number(status) || body_bytes != "-" && !is_number(body_bytes) {
         return None;
     }
+
     let client = parse_client(&line[..bracket - 1])?;
     let proxied = split_at_byte(client.addresses, b',');
     row::write_string("source.address", proxied.map_or(client.addresses, |(address, _)| address), out);
@@ -34,10 +35,12 @@ pub(super) fn parse<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     row::write_present("user.id", client.identity, out);
     row::write_present("user.name", client.user, out);
     write_request(request, out);
+
     row::write_raw("http.response.status_code", status, out);
     if body_bytes != "-" {
         row::write_raw("http.response.body.bytes", body_bytes, out);
     }
+
     let combined_fields = rest.strip_prefix('"').and_then(split_at_quote).and_then(|(referrer, rest)| {
         let (agent, rest) = split_at_quote(rest.strip_prefix(" \"")?)?;
         Some((referrer, agent, rest))
@@ -45,6 +48,7 @@ pub(super) fn parse<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     let (referrer, agent, rest) = combined_fields.unwrap_or(("-", "-", rest));
     row::write_present("http.request.referrer", referrer, out);
     row::write_present("user_agent.original", agent, out);
+
     let rest = rest.trim();
     let message = if rest.is_empty() || write_ingress_fields(rest, out).is_some() { request } else { rest };
     Some(Entry::new(Format::Access, LineTime::Given(stamp), Some(Level::from_http_status(status)), message))
@@ -59,10 +63,12 @@ fn parse_client(text: &str) -> Option<Client<'_>> {
         // Either may be the client.
         return None;
     }
+
     let (virtual_host, text) = if has_virtual_host { (first, rest) } else { ("", text) };
     let bytes = text.as_bytes();
     let end = (1..bytes.len()).find(|index| bytes[*index] == b' ' && bytes[index - 1] != b',')?;
     let (identity, user) = split_at_byte(&text[end + 1..], b' ')?;
+
     // A user's name may have spaces, but other words here mean another format.
     let is_certain =
         !user.contains(' ') || identity == "-" && !user.split(' ').any(|w| w == "-" || is_address(w));
@@ -76,6 +82,7 @@ pub(super) fn write_request(request: &str, out: &mut Vec<u8>) {
         let space = rest.bytes().rposition(|byte| byte == b' ')?;
         Some((method, &rest[..space], rest[space + 1..].strip_prefix("HTTP/")?))
     });
+
     match parts {
         Some((method, url, version)) => {
             row::write_string("http.request.method", method, out);
@@ -98,6 +105,7 @@ fn write_ingress_fields(text: &str, out: &mut Vec<u8>) -> Option<()> {
     let rest = rest.trim_start().replace(", ", ",").replace(" : ", ",");
     let [address, length, time, status, id] = rest.split(' ').collect::<Vec<_>>()[..] else { return None };
     row::write_present("http.request.id", id, out);
+
     let fields = [
         ("request_length", request_length),
         ("request_time", request_time),

@@ -20,9 +20,11 @@ pub(super) fn haproxy_request<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<En
         3 => ("", words.next()?, words.next()?),
         _ => return None,
     };
+
     if !matches!(state.len(), 2 | 4) || !is_digits(bytes.trim_start_matches('+')) {
         return None;
     }
+
     row::write_string("source.address", address, out);
     row::write_string("source.port", port, out);
     if access::is_number(status) {
@@ -30,9 +32,11 @@ pub(super) fn haproxy_request<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<En
         request.inspect(|(_, request)| access::write_request(request, out));
         row::write_raw("http.response.status_code", status, out);
     }
+
     let names =
         [("frontend", frontend), ("backend", backend), ("server", server), ("termination_state", state)];
     row::write_app(names, out);
+
     // The first letter says who ended the session: the server, its timeout, or haproxy for lack of resources.
     let has_failed = state.starts_with(['S', 's', 'R', 'I']);
     let level = if has_failed { Level::Error } else { Level::from_http_status(status) };

@@ -23,6 +23,7 @@ pub(super) fn klog<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
         let (file, number) = origin.rsplit_once(':')?;
         if is_digits(thread) && is_digits(number) { Some((thread, file, number, message)) } else { None }
     });
+
     let Some((thread, file, number, message)) = fields else {
         return Some(Entry::new(Format::Text, time, level, line));
     };
@@ -67,6 +68,7 @@ fn spring_boot<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>, &
         let (name, after) = bracketed.split_once("] ")?;
         (*names.get_mut(count)?, rest, count) = (name.trim(), after, count + 1);
     }
+
     let (logger, rest) = split_at_byte(rest, b' ')?;
     let message = rest.trim_start().strip_prefix(':')?;
     let [service, thread, trace] = if count == 1 { ["", names[0], ""] } else { names };
@@ -120,6 +122,7 @@ fn postgresql<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>, &'
         "DETAIL" | "HINT" | "STATEMENT" | "CONTEXT" | "QUERY" | "LOCATION" => (None, &text[prefix.len()..]),
         severity => (Some(Level::from_field(severity)?), &text[colon + 3..]),
     };
+
     let is_pid = pid.split('-').all(is_digits);
     let session = session.trim_matches([' ', ':']);
     if !is_pid || session.split(' ').count() > 3 {
@@ -138,6 +141,7 @@ pub(super) fn apache_error<'a>(stamp: Stamp, rest: &'a str, out: &mut Vec<u8>) -
     if !level.starts_with(|c: char| c.is_ascii_lowercase()) {
         return None;
     }
+
     let level = Level::from_word(level)?;
     let mut take = |label: &str| {
         let (value, rest) = message.strip_prefix(label)?.split_once("] ")?;
@@ -146,6 +150,7 @@ pub(super) fn apache_error<'a>(stamp: Stamp, rest: &'a str, out: &mut Vec<u8>) -
     };
     let process = take("[pid ").unwrap_or_default();
     let client = take("[client ").unwrap_or_default();
+
     let (pid, thread) = process.split_once(":tid ").unwrap_or((process, ""));
     // Version 2.4, which names the process, also gives the client's port.
     let (address, port) = client.rsplit_once(':').filter(|_| !process.is_empty()).unwrap_or((client, ""));

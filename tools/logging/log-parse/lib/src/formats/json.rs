@@ -104,6 +104,7 @@ impl JsonParser {
         if scan_result.is_err() || length < line.len() {
             return None;
         }
+
         let [messages, levels, times, hints] = &self.slots;
         let message = messages.iter().find_map(|slot| match values[*slot] {
             Value::Text(text) => Some(text),
@@ -114,6 +115,7 @@ impl JsonParser {
             Some(text) => row::write_raw("message", &colour::remove_escaped(text.quoted()), out),
             None => {}
         }
+
         let level = match levels.iter().find_map(|slot| scalar(values[*slot])) {
             Some(value) => row::level_or_write(&value, out),
             None => implied_level(std::array::from_fn(|index| values[hints[index]])).into(),
@@ -121,12 +123,14 @@ impl JsonParser {
         if let EventLevel::Known(level) = level {
             row::write_level(level, out);
         }
+
         let time = clock.map_or(LineTime::Absent, |clock| {
             let mut readings =
                 times.iter().filter_map(|slot| time_text(values[*slot])).map(|text| clock.field(&text));
             let first = readings.next().unwrap_or_default();
             std::iter::once(first).chain(readings).find(|time| *time != LineTime::Unreadable).unwrap_or(first)
         });
+
         if !shape_cache.is_plain() && !is_storable(line, 1) {
             row::write_string("event.original", line, out);
         } else {
@@ -165,6 +169,7 @@ fn implied_level(
     if has(serilog_time) {
         return Some(Level::Info);
     }
+
     match (verbosity, letter) {
         (_, Value::Text(letter)) if has(mongodb_time) => Level::from_letter(letter.decode().bytes().next()?),
         (Value::Number(_), _) if has(caller) => Some(Level::Info),

@@ -18,14 +18,17 @@ pub(super) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Opti
         pairs.push((key, value));
         rest = after.trim_start();
     }
+
     let find = |keys: &[&str]| pairs.iter().find(|(key, _)| keys.contains(key)).map(|(_, value)| value);
     let level = find(&["level", "lvl", "severity"]);
     let message = find(&["msg", "message"]);
+
     // Without a message, `level=3` may be about anything.
     let has_level = level.is_some_and(|word| crate::Level::from_word(word).is_some());
     if pairs.len() < 2 || !has_level && message.is_none() {
         return None;
     }
+
     let time = find(&["time", "ts", "t", "timestamp"]).map_or(LineTime::Absent, |text| clock.field(text));
     let level = level.map_or(EventLevel::Absent, |value| row::level_or_write(value, out));
     let message = message.cloned().unwrap_or(line.into());
@@ -36,11 +39,13 @@ pub(super) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Opti
         }
         _ => !pairs.iter().all(|(key, _)| keys.insert(*key)),
     };
+
     if has_duplicate {
         keys.clear();
         pairs.retain(|(key, _)| keys.insert(*key));
         row::write_string("event.original", line, out);
     }
+
     row::write_app(pairs.iter().map(|(key, value)| (*key, &**value)), out);
     Some(Entry { format: Format::Logfmt, time, level, message: Some(message) })
 }
@@ -56,6 +61,7 @@ fn next_pair(text: &str) -> Option<(&str, Cow<'_, str>, &str)> {
         let (value, after) = rest.split_at(memchr::memchr(b' ', rest.as_bytes()).unwrap_or(rest.len()));
         return Some((key, value.into(), after));
     };
+
     let (value, after) =
         split_at_quote(quoted).filter(|(_, after)| after.is_empty() || after.starts_with(' '))?;
     Some((key, unescape(value), after))
@@ -75,10 +81,12 @@ fn unescape(value: &str) -> Cow<'_, str> {
             Some(escaped @ (b'"' | b'\\')) => (char::from(*escaped), 1),
             _ => ('\\', 0),
         };
+
         text.reserve(rest.len());
         text.push_str(before);
         text.push(character);
         rest = &after[length..];
     }
+
     if text.is_empty() { value.into() } else { (text + rest).into() }
 }

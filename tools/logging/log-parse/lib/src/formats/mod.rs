@@ -85,6 +85,7 @@ pub(crate) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Entr
     {
         return entry;
     }
+
     let unbracketed = line.trim_prefix('[');
     let entry = match clock.leading(unbracketed) {
         Some((stamp, rest)) if unbracketed.len() < line.len() => headers::apache_error(stamp, rest, out)

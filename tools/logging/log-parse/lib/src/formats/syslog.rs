@@ -12,6 +12,7 @@ pub(super) fn parse_with_priority<'a>(line: &'a str, out: &mut Vec<u8>) -> Optio
     let priority = digits.parse::<u8>().ok().filter(|number| *number < 192)?;
     let start = out.len();
     row::write_raw("log.syslog.priority", &priority.to_string(), out);
+
     let parsed = match (rest.strip_prefix("1 "), scan::leading(rest)) {
         (Some(rest), _) => parse_rfc5424(rest, out),
         (None, Some((stamp, rest))) => {
@@ -26,6 +27,7 @@ pub(super) fn parse_with_priority<'a>(line: &'a str, out: &mut Vec<u8>) -> Optio
             }
         }
     };
+
     let Some((time, message)) = parsed else {
         out.truncate(start);
         return None;
@@ -44,6 +46,7 @@ pub(super) fn parse_after_time<'a>(
     let (host, after_host) = split_at_byte(rest.strip_prefix(' ')?, b' ')?;
     let time = &line.as_bytes()[..line.len() - rest.len()];
     let tag = split_at_byte(after_host, b':')?.0;
+
     // Any program may write RFC 3339, two words and a colon. Only rsyslog's precision, a process ID or what
     // looks like a host shows that they are syslog's.
     let is_syslog = match time.get(10)? {
@@ -55,9 +58,11 @@ pub(super) fn parse_after_time<'a>(
         }
         _ => time[3] == b' ' && time[9] == b':',
     };
+
     if !is_syslog || host.ends_with(':') || Level::from_word(host).is_some() {
         return None;
     }
+
     let message = parse_host_and_tag(rest, out)?;
     let level = own_level(message).or_else(|| balancers::level(message));
     Some(Entry::new(Format::Syslog, LineTime::Given(stamp), level, message))
@@ -85,6 +90,7 @@ fn parse_rfc5424<'a>(rest: &'a str, out: &mut Vec<u8>) -> Option<(LineTime, &'a 
     for name in ["log.syslog.hostname", "process.name", "process.pid", "log.syslog.msgid"] {
         row::write_present(name, header_fields.next()?, out);
     }
+
     let after_header = header_fields.next()?;
     let (structured_data, message) = match after_header.strip_prefix('-') {
         Some(message) => ("", message),
@@ -115,6 +121,7 @@ fn structured_data_len(text: &str) -> Option<usize> {
             _ => {}
         }
     }
+
     None
 }
 
@@ -132,6 +139,7 @@ fn parse_host_and_tag<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<&'a str> {
     {
         return None;
     }
+
     let (name, pid) = tag.strip_suffix(']').and_then(|tag| tag.rsplit_once('[')).unwrap_or((tag, ""));
     row::write_present("log.syslog.hostname", host, out);
     row::write_string("process.name", name, out);

@@ -134,6 +134,7 @@ fn a_sentence_has_no_level_time_or_format() {
     ] {
         assert_eq!(parse(line), (json!({"@timestamp": crate::TEST_NOW, "message": line}), "text".to_owned()));
     }
+
     assert_eq!(parse("2026-01-31T12:00:00Z starting server: now").1, "text");
     for line in ["2026-01-31 12:00:00 retrying after ERROR", "2026-01-31 12:00:00 Error budget is fine"] {
         assert_eq!(parse(line).0["log.level"], Value::Null, "{line}");
@@ -152,6 +153,7 @@ fn access_logs_name_the_client_whatever_comes_first() {
         &format!("shop.lan:443 10.0.0.7 - - {request}"),
         &json!({"source.address": "10.0.0.7", "server.address": "shop.lan:443", "message": "GET /a?b=\\x22 HTTP/1.1"}),
     );
+
     assert_fields(
         &format!("10.0.0.7, 10.0.0.8, ::1 - - {request}"),
         &json!({"source.address": "10.0.0.7", "network.forwarded_ip": "10.0.0.8, ::1", "user.name": null}),
@@ -164,6 +166,7 @@ fn access_logs_name_the_client_whatever_comes_first() {
             "proxy_upstream_name": "shop-web-80", "upstream_addr": "10.1.0.1:80,10.1.0.2:80",
             "upstream_response_length": "0,5", "upstream_response_time": "0.001,0.003", "upstream_status": "502,502"}}),
     );
+
     assert_fields(
         &format!("Jan 31 12:00:00 w1 nginx: 10.0.0.7 - - {request}"),
         &json!({"source.address": null, "process.name": "nginx"}),
@@ -184,6 +187,7 @@ fn what_a_search_server_would_refuse_stays_as_text() {
             "{line}"
         );
     }
+
     assert_fields(
         "msg=m a=1 a=2",
         &json!({"app": {"msg": "m", "a": "1"}, "event.original": "msg=m a=1 a=2"}),

@@ -55,6 +55,7 @@ fn time_in_header(line: &str, own_level: Option<Level>, clock: &Clock) -> Option
             b' ' | b'\t' | b',' | b'|' => {}
             _ => continue,
         }
+
         if depth == 0 && matches!(byte, b' ' | b'\t') {
             field_start = index + 1;
         }
@@ -66,6 +67,7 @@ fn time_in_header(line: &str, own_level: Option<Level>, clock: &Clock) -> Option
             return if is_header { Some((stamp, level)) } else { None };
         }
     }
+
     None
 }
 
@@ -75,6 +77,7 @@ fn level_around_time(before: &str, after: &str) -> Option<Level> {
         .split_once(':')
         .is_some_and(|(pid, role)| super::is_digits(pid) && role.len() == 1);
     let is_bracketed = before.starts_with('[');
+
     match after.as_bytes() {
         [b' ', b'.' | b'-', b' ', ..] if is_redis => Some(Level::Debug),
         [b' ', b'*', b' ', ..] if is_redis => Some(Level::Notice),

@@ -33,6 +33,7 @@ fn docker_lines_are_unwrapped_and_joined() {
             .map(docker);
     let (events, _) = parse_all(Options::default(), text.concat().as_bytes());
     let common = json!({"@timestamp": "2026-01-31T12:00:00.5Z", "log.level": "error", "stream": "stderr"});
+
     assert_eq!(
         events.iter().map(|event| &event["message"]).collect::<Vec<_>>(),
         ["big", "a.BException: no\n\tat a.B.c(B.java:1)"]
@@ -44,6 +45,7 @@ fn docker_lines_are_unwrapped_and_joined() {
             .iter()
             .all(|(name, value)| event[name] == *value))
     );
+
     // A program's own JSON with a field `log` is not Docker's.
     assert_eq!(messages(Options::default(), b"{\"log\":\"a\",\"pid\":1}\n{\"log\":\"b\"}\n"), ["a", "b"]);
 }
@@ -68,6 +70,7 @@ fn filters_drop_whole_events_and_count_them() {
         mask_patterns: vec![Regex::new(r"token=(\w+)").unwrap()],
         ..Options::default()
     };
+
     let text = b"DEBUG a\n  detail\nGET /healthz\n{\"level\":20}\nno level\n  token=s3cret\n{\"msg\":\"token=s3cret\"}\n";
     let (events, counts) = parse_all(options, text);
     assert_eq!(

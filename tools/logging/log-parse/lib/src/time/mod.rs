@@ -47,6 +47,7 @@ impl Stamp {
         let (year, month, day) = time::civil_from_days(seconds.div_euclid(SECONDS_PER_DAY));
         let narrow = |number: i64| u32::try_from(number).unwrap_or(0);
         let clock = narrow(seconds.rem_euclid(SECONDS_PER_DAY));
+
         Self {
             year: Some(narrow(year)),
             month: narrow(month),
@@ -216,6 +217,7 @@ impl Clock {
             out.extend_from_slice(bytes);
             return true;
         }
+
         scan::leading(text).is_some_and(|(stamp, rest)| rest.is_empty() && self.write(&stamp, out))
     }
 
@@ -225,11 +227,13 @@ impl Clock {
         let mut text = String::with_capacity(32);
         time::write_rfc3339(seconds * 1_000_000, &mut text);
         out.extend_from_slice(&text.as_bytes()[..19]);
+
         if stamp.fraction_digits > 0 {
             out.push(b'.');
             let digit = |place: u32| b'0' + (stamp.nanos / 10_u32.pow(8 - place) % 10) as u8;
             out.extend((0..u32::from(stamp.fraction_digits)).map(digit));
         }
+
         out.push(b'Z');
         true
     }

@@ -76,6 +76,7 @@ pub(crate) fn unix(number: &str) -> Option<Stamp> {
     {
         return None;
     }
+
     let seconds_length = 9 + integer_length % 3;
     digits.extend(std::iter::repeat_n('0', seconds_length.saturating_sub(digits.len())));
     let (seconds, fraction) = digits.split_at(seconds_length);
@@ -156,8 +157,10 @@ impl Cursor<'_> {
         let separator = self.expect(b"-/.")?;
         let month = self.digits(1, 2).or_else(|| self.name(&MONTHS))?;
         self.expect(&[separator])?;
+
         let date = Stamp { year: Some(year), month, day: self.digits(1, 2)?, ..Stamp::default() };
         self.expect(b"Tt _-:")?;
+
         // Gin puts a dash between date and time.
         self.0 = self.0.trim_prefix(b"- ");
         let stamp = self.attempt(|cursor| cursor.clock(date, b':').or_else(|| cursor.minutes_only(date)));
@@ -174,6 +177,7 @@ impl Cursor<'_> {
             day: self.digits(2, 2)?,
             ..Stamp::default()
         };
+
         self.expect(b"T _-");
         let stamp = self.clock(date, b':').or_else(|| {
             let hour = self.digits(2, 2)?;
@@ -181,6 +185,7 @@ impl Cursor<'_> {
             let second = self.digits(2, 2)?;
             Some(self.subsecond(Stamp { hour, minute, second, ..date }))
         })?;
+
         // Without separators, only the ranges tell a time from other numbers.
         if !stamp.is_valid() || !(2000..2100).contains(&year) {
             return None;
@@ -212,6 +217,7 @@ impl Cursor<'_> {
             let day = self.digits(2, 2)?;
             Stamp { year: Some(2000 + first), month: second, day, is_order_unsure: true, ..Stamp::default() }
         };
+
         self.expect(b" ")?;
         let stamp = self.clock(date, b':').filter(|stamp| separator == b'/' || stamp.fraction_digits >= 3)?;
         Some(self.zone(stamp))
@@ -227,14 +233,17 @@ impl Cursor<'_> {
                 return Some(stamp);
             }
         }
+
         let month = self.name(&MONTHS)?;
         self.expect(b" ")?;
         self.expect(b" ");
+
         let day = self.digits(1, 2)?;
         self.expect(b",");
         let year = self.attempt(Self::spaced_year);
         self.expect(b",");
         self.expect(b" ")?;
+
         let stamp = self.clock(Stamp { year, month, day, ..Stamp::default() }, b':')?;
         let stamp = self.zone(stamp);
         let stamp = Stamp { year: year.or_else(|| self.attempt(Self::spaced_year)), ..stamp };
@@ -267,6 +276,7 @@ impl Cursor<'_> {
         if let Some(half) = half_day {
             stamp.hour = stamp.hour % 12 + if half == b'P' { 12 } else { 0 };
         }
+
         Some(stamp)
     }
 
@@ -295,6 +305,7 @@ impl Cursor<'_> {
             }
             _ => {}
         }
+
         stamp
     }
 
@@ -327,11 +338,13 @@ impl Cursor<'_> {
             b'-' => -1,
             _ => return if self.is_at_word_end() { Some(0) } else { None },
         };
+
         let hours = self.digits(2, 2)?;
         let minutes = self.attempt(|cursor| {
             cursor.expect(b":");
             cursor.digits(2, 2)
         });
+
         // A number after a space may belong to the message. PostgreSQL writes `+03 [pid]`.
         let is_before_header = matches!(self.0, [] | [b' ', b'[', ..] | [b' ', b'A'..=b'Z', b'A'..=b'Z', ..]);
         let is_certain = !is_spaced || minutes.is_some() || is_before_header;

@@ -119,5 +119,6 @@ fn a_format_of_the_user_comes_first() {
         let clock = Clock { formats: vec![format.parse().unwrap()], ..clock_at("2026-02-01T00:01:00Z") };
         assert_eq!(read(&clock, text), expected, "{format}");
     }
+
     assert!("yyyy-MM-dd HH:mm".parse::<TimeFormat>().is_err() && "%Y-%m-%d".parse::<TimeFormat>().is_err());
 }

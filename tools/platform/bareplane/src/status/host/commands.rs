@@ -21,6 +21,7 @@ impl Prober {
             self.settings.commands,
             std::env::var("PATH").unwrap_or_default()
         );
+
         let mut words = words.split(' ');
         let name = words.next().unwrap_or_default();
         let Some(program) =
@@ -32,12 +33,14 @@ impl Prober {
                 defect: None,
             };
         };
+
         let mut command = Command::new(program);
         command.args(words).args(arguments).envs([
             ("PATH", &*path),
             ("LC_ALL", "C"),
             ("KUBECONFIG", "/etc/kubernetes/admin.conf"),
         ]);
+
         let timeout = Duration::from_millis(self.settings.timeout_ms);
         let options = RunOptions {
             input: input.into(),
@@ -133,6 +136,7 @@ pub(super) fn hardware(_: &Prober) -> Probe {
         Err(error) => return Probe::failed(format!("reading {path}: {error}")),
         Ok(readings) => readings,
     };
+
     let mut probe = match std::fs::read_to_string(format!("{STATE_DIR}/findings")) {
         Ok(findings) => Probe::passed(findings.lines().map(str::to_owned).collect()),
         Err(error) => return Probe::failed(format!("reading {STATE_DIR}/findings: {error}")),

@@ -79,6 +79,7 @@ fn bonds(root: &Path) -> impl Iterator<Item = Finding> {
                     .as_ref()
                     .is_some_and(|id| !id.is_empty() && own("ad_aggregator_id").as_ref() != Some(id))
         };
+
         let down: Vec<_> = members.split_whitespace().filter(is_down).collect();
         if down.is_empty() {
             None
@@ -125,6 +126,7 @@ fn updates(prober: &Prober) -> Option<Finding> {
     let now = UNIX_EPOCH.elapsed().ok()?.as_secs();
     let mut pending: Pending =
         read(&path).and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
+
     // An installation changes dpkg's database.
     let installed_age = age("/var/lib/dpkg/status")?;
     let is_due = age(&path)
@@ -142,6 +144,7 @@ fn updates(prober: &Prober) -> Option<Finding> {
             &files::Attributes::mode(0o644),
         );
     }
+
     let overdue: Vec<_> = pending
         .iter()
         .filter(|(_, since)| now.saturating_sub(**since) >= MAX_PENDING_DAYS * DAY_SECONDS)
@@ -186,6 +189,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, content.replace(',', " ") + "\n").unwrap();
         }
+
         let found: Vec<_> = findings(root.path()).map(|finding| finding.why).collect();
         assert_eq!(found[..2], ["the array md1 lacks 1 of its 2 disks", "the bond bond0 does not use b, c"]);
         assert!(found.len() == 3 && found[2].contains("95 %"));

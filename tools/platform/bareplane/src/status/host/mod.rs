@@ -77,6 +77,7 @@ impl Settings {
         let mut reduced = platform.without_addons();
         // An off-site store is not valid without its login. That has only the location of the secret.
         reduced.logins.retain(|name, _| name == "backup");
+
         let mut document = serde_json::to_value(reduced).invalid("printing the document")?;
         if let Some(sections) = document.as_object_mut() {
             sections.retain(|name, _| {
@@ -84,6 +85,7 @@ impl Settings {
                     .contains(&name.as_str())
             });
         }
+
         let names = |is_selected: &dyn Fn(&platform::Host) -> bool| -> Vec<_> {
             platform.hosts.iter().filter(|host| is_selected(host)).map(|host| host.name.clone()).collect()
         };
@@ -91,6 +93,7 @@ impl Settings {
         let is_timer = caller != Caller::Status;
         let calico = if platform.cluster.cni.is_some() { ",calico" } else { "" };
         let millis = |time: Duration| time.as_millis().try_into().unwrap_or(u64::MAX);
+
         Ok(Self {
             caller,
             commands: commands.to_owned(),
@@ -184,6 +187,7 @@ impl Prober {
             let sender = sender.clone();
             std::thread::spawn(move || sender.send((name, check(&prober))));
         }
+
         // The commands have been ended by then.
         let deadline =
             Instant::now() + Duration::from_millis(self.settings.timeout_ms) + Duration::from_secs(2);
@@ -205,6 +209,7 @@ pub(super) fn to_record(check: &str, probe: Probe) -> ProbeResult {
         result.messages.push(format!("bareplane: {defect}"));
         result.status = result.status.max(Some(2));
     }
+
     result
 }
 

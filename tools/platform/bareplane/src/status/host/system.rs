@@ -40,6 +40,7 @@ fn show_units(prober: &Prober, units: &str) -> Probe {
     if probe.status != Some(0) {
         return probe.as_failure();
     }
+
     let uptime = fs::read_to_string("/proc/uptime")
         .ok()
         .and_then(|text| text.split('.').next()?.parse::<u64>().ok())
@@ -97,6 +98,7 @@ pub(super) fn ages(prober: &Prober) -> Probe {
     for directory in SHIPPER_DIRS.iter() {
         add_descendants(directory.as_ref(), &mut spooled);
     }
+
     let spool_ages = |is_selected: &dyn Fn(&Path) -> bool| {
         spooled.iter().filter(|path| is_selected(path)).filter_map(age).collect::<Vec<_>>().into_iter()
     };
@@ -149,6 +151,7 @@ pub(super) fn shippers(_: &Prober) -> Probe {
 /// The file systems that the platform writes to, and all other local disks.
 pub(super) fn disks(prober: &Prober) -> Probe {
     const DF: &str = "df --output=pcent,ipcent,target";
+
     let paths: Vec<_> = WRITTEN_DIRS
         .into_iter()
         .chain([&*prober.settings.backup_dir])
@@ -158,6 +161,7 @@ pub(super) fn disks(prober: &Prober) -> Probe {
     if written.status != Some(0) {
         return written.as_failure();
     }
+
     // This fails if no disk has such a type.
     let others =
         prober.command(&format!("{DF} --local --type=ext4 --type=xfs --type=btrfs --type=zfs"), &[], "");
@@ -189,6 +193,7 @@ pub(super) fn firewall(prober: &Prober) -> Probe {
     if !Path::new("/etc/bareplane/firewall.nft").exists() {
         return Probe::of_records([Firewall { is_open: false }]);
     }
+
     let probe = prober.command("nft list chain inet bareplane_host input", &[], "");
     if probe.status.is_none() {
         probe
@@ -210,22 +215,27 @@ pub(super) fn pods(prober: &Prober) -> Probe {
         &[r#"jsonpath={range .subsets[*].addresses[*]}{.ip} {.nodeName}{"\n"}{end}"#],
         "",
     );
+
     if probe.status != Some(0) {
         return probe.as_failure();
     }
+
     let endpoint = |line: &'_ String| {
         line.split_once(' ')
             .and_then(|(address, node)| Some((address.parse::<IpAddr>().ok()?, node.to_owned())))
     };
     let mut endpoints: Vec<_> = probe.lines.iter().filter_map(endpoint).collect();
+
     // Each host tries the same ones in each run, and other hosts try others.
     endpoints.sort_by_cached_key(|(address, _)| {
         files::sha256_hex(format!("{} {address}", prober.host).as_bytes())
     });
+
     let is_silent = |address| {
         TcpStream::connect_timeout(&(address, 53).into(), prober.settings.connect_timeout())
             .is_err_and(|error| error.kind() != ErrorKind::ConnectionRefused)
     };
+
     std::thread::scope(|scope| {
         let tries: Vec<_> = endpoints
             .into_iter()

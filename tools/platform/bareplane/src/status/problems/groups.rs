@@ -135,10 +135,12 @@ pub(super) fn form<'a>(
                 entry.group = Some(id.clone());
                 entry.group_kind.clone_from(&key.kind);
             }
+
             problems.retain(|problem| !member_ids.contains(&problem.id()));
             groups.entry(key).or_default().extend(members);
         }
     }
+
     groups.into_iter().map(|(key, members)| Group { key, members }).collect()
 }
 
@@ -160,6 +162,7 @@ pub(super) fn form_overflow<'a>(problems: &mut Vec<&'a Problem<'a>>, tracker: &T
             groups.entry(Key { cause: Cause::Overflow, kind: None, is_urgent }).or_default().push(problem);
         }
     }
+
     groups.into_iter().map(|(key, members)| Group { key, members }).collect()
 }
 
@@ -210,6 +213,7 @@ impl Group<'_> {
                 format!("{} beyond the limit of alarms", plural(self.members.len(), "more problem")),
             ),
         };
+
         let runs = self.members.iter().filter_map(|member| member.runs()).min().unwrap_or(1);
         Notice {
             id: self.ids(tracker).pop().unwrap_or_default(),

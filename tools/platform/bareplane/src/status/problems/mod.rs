@@ -56,6 +56,7 @@ fn notice(problem: &Problem, stranded: &[&Problem]) -> Notice {
         |workload: &&Problem| workload.is_stranded_on(problem) && workload.finding.is_failing();
     let down: Vec<_> = stranded.iter().copied().filter(is_down_with_it).collect();
     let impact = if down.is_empty() { String::new() } else { format!("{}: ", groups::impact(&down, true)) };
+
     Notice {
         id: problem.id(),
         title: impact + &problem.title(),
@@ -136,6 +137,7 @@ fn select<'a>(problems: &'a [Problem<'a>], operation: &Operation, tracker: &Trac
             candidates.own.push(problem);
         }
     }
+
     candidates
 }
 
@@ -176,6 +178,7 @@ fn raise(notices: Vec<Notice>, situation: &Situation, tracker: &mut Tracker) -> 
         }
         raised.push(notice);
     }
+
     raised
 }
 

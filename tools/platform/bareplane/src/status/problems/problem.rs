@@ -169,6 +169,7 @@ impl<'a> Problem<'a> {
         if *check == cause.finding.check || !cause.finding.is_failing() {
             return false;
         }
+
         // A lost quorum is no mere effect of the hosts that are down.
         let has_own_effects = self.is_urgent() && self.rule.effects != Effects::Nothing;
         self.rule.causes.contains(&cause.rule.check) && !has_own_effects

@@ -34,6 +34,7 @@ impl History {
             } else {
                 Status::Fail
             };
+
             let finding =
                 report.add(status, words[1], &words[2].replace('+', " "), "it has {$SECRET}", "true");
             finding.reference =
@@ -41,6 +42,7 @@ impl History {
             finding.severity = if words.contains(&"young") { Severity::Info } else { finding.severity };
             report
         };
+
         let reports: Vec<_> = findings.iter().map(|finding| report(finding.as_ref())).collect();
         let operation = &self.planned_hosts.clone().map_or(Operation::None, Operation::Running);
         for _ in 0..count {
@@ -51,6 +53,7 @@ impl History {
                 &mut self.tracker,
             );
             let [discovery, list] = [0, 1].map(|index| values[index]["value"].as_str().unwrap());
+
             for row in serde_json::from_str::<Vec<Value>>(discovery).unwrap() {
                 let [id, title, area] =
                     ["{#ID}", "{#TITLE}", "{#AREA}"].map(|name| row[name].as_str().unwrap().to_owned());
@@ -60,12 +63,14 @@ impl History {
                     self.messages.push(title);
                 }
             }
+
             let lists = format!("{list}{}", std::mem::replace(&mut self.last_list, list.to_owned()));
             let ended = self.open.extract_if(.., |id, [_, area]| {
                 !lists.contains(id) && !lists.contains(&format!("unchecked={area}"))
             });
             self.messages.extend(ended.map(|(_, [title, _])| format!("resolved: {title}")));
         }
+
         std::mem::take(&mut self.messages)
     }
 }
@@ -94,6 +99,7 @@ fn each_form_of_a_target_has_its_subject() {
         assert_eq!(Subject::decode("any", target), subject);
         assert_eq!(subject.to_string(), target);
     }
+
     assert_eq!(Subject::decode("deployment", "shop/api"), object(Some("shop"), "deployment", "api"));
 }
 
@@ -121,6 +127,7 @@ fn what_was_not_read_stays_as_it_was() {
             .run(99, &["etcd unreachable cp2", "etcd quorum cluster", "rollouts rollouts-not-checked lab"]),
         ["etcd has no quorum"]
     );
+
     let mut history = History::new();
     history.run(
         2,
@@ -137,6 +144,7 @@ fn a_roll_excuses_its_own_host_and_closes_nothing() {
     let mut history = History::new();
     history.run(2, &["rollouts deployment shop/old"]);
     history.planned_hosts = Some(vec!["w1".to_owned()]);
+
     let failures = [
         "nodes node-ready w1",
         "nodes node-ready w2",
@@ -176,6 +184,7 @@ fn one_cause_sends_one_message_and_another_when_it_reaches_a_hundred() {
         assert!(history.run(9, &[&workloads(0..2, namespaces, suffix)[..], &site].concat()).is_empty());
         assert_eq!(history.run(4, &HEALTHY).len(), 3);
     }
+
     let stranded = [workloads(0..30, 30, " node/w2"), vec!["nodes node-ready w2".to_owned()]].concat();
     assert_eq!(History::new().run(20, &stranded), ["30 workloads are down: w2 is not ready"]);
 }
@@ -256,6 +265,7 @@ fn the_alarms_of_an_earlier_release_continue() {
     ]
     .map(str::to_owned)
     .to_vec();
+
     findings.extend((0..25).map(|number| format!("rollouts pod-failed batch/pod/old-{number} warn")));
     findings.extend((0..5).map(|number| format!("rollouts crash-loop shop/deployment/app-{number}")));
 
@@ -281,6 +291,7 @@ fn a_summary_counts_what_is_beyond_the_limit() {
         .chain(["urls url shop".to_owned()])
         .collect();
     let messages = History::new().run(2, &failures);
+
     assert!(
         messages.len() == 51
             && messages[0].starts_with("shop")
@@ -311,5 +322,6 @@ fn a_month_of_short_lived_pods_leaves_no_item_and_no_state() {
         });
         history.run(1, &pods);
     }
+
     assert!(history.items.is_empty() && history.tracker.len() <= 16);
 }

@@ -116,6 +116,7 @@ fn run_check(name: &str, fault: Option<Fault>) -> Probe {
         Some(Fault::Cut) => lines.last_mut().unwrap().truncate(3),
         Some(Fault::Unparsable) => lines = vec!["<html> 502 Bad Gateway".to_owned()],
     }
+
     Probe { lines, status, defect: None }
 }
 
@@ -157,6 +158,7 @@ fn no_area_passes_with_a_slow_failing_cut_or_unparsable_check() {
     for report in &healthy {
         assert_eq!(report.status(), Status::Pass, "give the document and the checks this area: {report:?}");
     }
+
     let areas: BTreeSet<_> = healthy.iter().map(|report| report.area).collect();
     for fault in FAULTS {
         let mut unknown_areas = BTreeSet::new();
@@ -167,6 +169,7 @@ fn no_area_passes_with_a_slow_failing_cut_or_unparsable_check() {
                 |report: &&Report| report.findings.iter().any(|finding| finding.status == Status::Unknown);
             unknown_areas.extend(reports.iter().filter(is_unknown).map(|report| report.area));
         }
+
         // Status 1 of kafka-lag is a verdict.
         if matches!(fault, Fault::Failing(1)) {
             unknown_areas.insert("kafka");
@@ -212,6 +215,7 @@ fn an_unreadable_record_hides_no_other() {
 fn a_slow_check_keeps_the_alarms_of_its_area_open_and_pages_nobody() {
     let own = Scope::Host("cp1");
     let cluster = Scope::Cluster("cp1");
+
     // The check, its area, and the runs after which it raises a warning.
     for (scope, check, area, runs) in [
         (own, "steps", "pipelines", Some(3)),

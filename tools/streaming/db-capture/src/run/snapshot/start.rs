@@ -95,6 +95,7 @@ impl Run<'_> {
         if is_approved || !self.tables[name].state.phase.is_new() {
             return Ok(());
         }
+
         let command = self.job.resnapshot_command(name);
         Err(Error::invalid(CONTEXT, "it is new, and waits for approval")
             .hint(format!("name it in `tables` or `rules`, or exclude it; or publish all of it: {command}")))
@@ -109,6 +110,7 @@ impl Run<'_> {
 
         let rules = self.rules(name);
         let columns = self.source.columns(name, &rules.columns)?;
+
         // The text of a floating-point number in the log may differ from that in a query.
         let has_exact_key = columns.key.iter().all(|column| columns.type_of(column) != Some("double"));
         match KeyRange::whole(&columns) {
@@ -154,6 +156,7 @@ impl Run<'_> {
             rows.warnings
                 .push(Warning { message: unmatched.message, hint: unmatched.hint.unwrap_or_default() });
         }
+
         self.job.cleaned_columns(self.rules(name), &rows.columns)?;
         self.approve_columns(name, &rows.columns)?;
 
@@ -180,6 +183,7 @@ impl Run<'_> {
         {
             return Ok(Err(change));
         }
+
         self.broker.create_topic(&state.topic)?;
         Ok(Ok(state.topic.clone()))
     }
@@ -200,6 +204,7 @@ impl Run<'_> {
                 "topic {topic} has messages of another writer; a `prefix` avoids it, and a snapshot takes it over"
             )));
         }
+
         let was_used = offsets.end > 0 || offsets.partition_count > 1;
         if was_used && !self.job.pipeline.topics.contains_key(&topic) {
             rows.warnings.push(Warning {
@@ -236,6 +241,7 @@ impl Run<'_> {
             }
             Some(_) => Cleaned::default(),
         };
+
         publisher.publish(self.broker, truncate)?;
 
         let table = self.tables.entry(name.to_owned()).or_default();
@@ -243,6 +249,7 @@ impl Run<'_> {
             self.state.positions.remove(&table.state.topic);
             topic.clone_into(&mut table.state.topic);
         }
+
         table.publisher = Some(publisher);
         table.state.columns = columns.clone();
         table.state.rejected = 0;

@@ -101,6 +101,7 @@ impl Conversion<'_, '_> {
         else {
             return Ok(());
         };
+
         let reason = format!(
             "the table {} has some rows of the input {input}, and the Parquet lake has more",
             table.name()
@@ -138,6 +139,7 @@ impl Conversion<'_, '_> {
         if applies_changes && plan.key.is_empty() && progress.rows == 0 {
             self.require_only_inserts(&contents)?;
         }
+
         if !applies_changes && plan.is_keyed && plan.key.is_empty() {
             cli::warn_with_hint(
                 format!(
@@ -150,6 +152,7 @@ impl Conversion<'_, '_> {
 
         let partitioning =
             if job.partition_dirs.is_empty() { &contents.partitioning } else { &job.partition_dirs };
+
         // The directories of change records are by the fields of the envelope, which their rows lack.
         let partitioning = if applies_changes { Vec::new() } else { partitioning.clone() };
         self.open(partitioning, BTreeMap::from([(CONVERTING.to_owned(), to_json(&progress)?)]))?;
@@ -168,6 +171,7 @@ impl Conversion<'_, '_> {
             if let Some(writer) = self.loader.topics[0].writer.as_mut() {
                 writer.target.table.set_commit_time(*committed_at_ms).context(self.context)?;
             }
+
             self.for_each_row(&contents.schema, file, |conversion, number, line| {
                 if number <= held_rows {
                     return Ok(());
@@ -177,6 +181,7 @@ impl Conversion<'_, '_> {
                 conversion.commit_if_full(&progress, &mut sequence_number)
             })?;
         }
+
         self.finish(progress, contents.offsets, sequence_number)
     }
 
@@ -208,6 +213,7 @@ impl Conversion<'_, '_> {
                 )))
             })?;
         }
+
         Ok(())
     }
 
@@ -346,6 +352,7 @@ impl Conversion<'_, '_> {
         if ends == lake_ends && self.progress()?.1 == Progress::Done {
             return Ok(());
         }
+
         let json = to_json(&lake_ends)?;
         self.commit(BTreeMap::new(), |writer| writer.set_property(CONVERTED_OFFSETS, json))
     }

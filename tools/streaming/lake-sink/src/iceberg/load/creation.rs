@@ -87,6 +87,7 @@ impl Loader<'_> {
         if state.plan.has_null_keys() {
             writer.allow_null_keys();
         }
+
         if self.is_appending && cli::BatchId::current()?.is_none() {
             writer.set_appending();
         }
@@ -157,6 +158,7 @@ impl Loader<'_> {
         if !has_writer {
             return self.settle_without_table(index, topic, &sample);
         }
+
         for (partition, row) in sample.iter() {
             self.write_row(topic, partition, row)?;
         }
@@ -197,6 +199,7 @@ impl Loader<'_> {
             // The table must exist to remember the batch.
             schema = declared_schema(&declared_columns()?, &source_types, &key);
         }
+
         let Some(schema) = job.schema.as_ref().or(schema.as_ref()) else { return Ok(false) };
 
         let source_types = if job.schema.is_some() { SourceTypes::default() } else { source_types };
@@ -229,6 +232,7 @@ impl Loader<'_> {
             };
             self.settle(index, topic, partition, &row, outcome)?;
         }
+
         Ok(())
     }
 }

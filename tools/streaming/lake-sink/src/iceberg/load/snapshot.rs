@@ -118,6 +118,7 @@ impl Loader<'_> {
             offsets.identity.max_time_ms = None;
             state.pending.insert(partition, offsets);
         }
+
         self.commit_pending(index)?;
         self.topics[index].phase = Phase::Following;
         Ok(())
@@ -152,6 +153,7 @@ impl Loader<'_> {
             partitioning: &state.partitioning,
             source_types: &source_types,
         };
+
         writer.replace(&definition).context(&context)?;
         writer.remove_property(missed_start::PROPERTY);
 

@@ -64,6 +64,7 @@ impl<'a> RowWriter<'a> {
         let encoder = RowEncoder::new(columns.clone(), Vec::new(), key)
             .with_substitutes(key.clone())
             .with_json_strings(&source.names().cloned().collect::<Vec<_>>());
+
         Self {
             session,
             topic,
@@ -99,6 +100,7 @@ impl<'a> RowWriter<'a> {
                 self.session.execute(&format!("DELETE FROM {}", self.table))?;
             }
         }
+
         self.flush()?;
         Ok(self.finish())
     }
@@ -116,6 +118,7 @@ impl<'a> RowWriter<'a> {
             let message = format!("the copy has a substitute: {reason}");
             self.rejected.push((index, RowError { rule: Some("column"), field: Some(column), message }));
         }
+
         self.rejected
     }
 
@@ -153,6 +156,7 @@ impl<'a> RowWriter<'a> {
             (Some(after), _) => Some(self.encode(index, after)?),
             (None, _) => None,
         };
+
         let old_row = match before {
             Some(before) => Some(self.encode(index, &copy_columns("{}", before, self.key))?),
             None => None,
@@ -167,6 +171,7 @@ impl<'a> RowWriter<'a> {
             self.appended.extend(row);
             return Ok(());
         }
+
         if !change.unchanged.is_empty()
             && let Some(row) = row.as_ref()
         {
@@ -175,6 +180,7 @@ impl<'a> RowWriter<'a> {
             }
             return self.update(&old_key, row, &change.unchanged);
         }
+
         self.pending.insert(old_key, None);
         if let Some(row) = row {
             self.pending.insert(self.key_of(&row), Some(row));
@@ -198,6 +204,7 @@ impl<'a> RowWriter<'a> {
             values.join(", "),
             name_list(self.key)
         );
+
         let reason = match self.attempt(|| self.session.execute(&sql))? {
             Ok(0) => "the update omits long values, and their row is missing".to_owned(),
             Ok(_) => return Ok(()),
@@ -217,6 +224,7 @@ impl<'a> RowWriter<'a> {
                 keys.join("), (")
             ))?;
         }
+
         let appended = std::mem::take(&mut self.appended);
         self.copy(&rows.into_iter().flatten().chain(appended).collect::<Vec<_>>())
     }
@@ -226,6 +234,7 @@ impl<'a> RowWriter<'a> {
         if rows.is_empty() {
             return Ok(());
         }
+
         let copied = self.attempt(|| {
             let names = name_list(self.columns.iter().map(|column| &column.name));
             let mut copy = self.session.copy(&format!("COPY {} ({names}) FROM STDIN", self.table))?;
@@ -236,6 +245,7 @@ impl<'a> RowWriter<'a> {
             }
             copy.finish()
         })?;
+
         match (copied, rows) {
             (Ok(_), _) => {}
             (Err(reason), [(index, _)]) => self.rejected.push((*index, RowError::whole_row(reason))),

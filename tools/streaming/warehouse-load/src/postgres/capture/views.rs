@@ -42,6 +42,7 @@ pub(in crate::postgres) fn without_views(
     if columns.is_empty() {
         return work();
     }
+
     let columns: Vec<_> = columns.iter().map(|name| quote_literal(name)).collect();
     let (start, rest) = DEPENDENTS.split_once("$TABLE").unwrap_or_default();
     let sql = [start, &quote_literal(table), &rest.replace("$COLUMNS", &columns.join(", "))].concat();
@@ -51,6 +52,7 @@ pub(in crate::postgres) fn without_views(
         .into_iter()
         .map(|row| row.into_iter().flatten().collect())
         .collect();
+
     let run = |sql: &str, name: &str| {
         session
             .execute(sql)
@@ -59,10 +61,12 @@ pub(in crate::postgres) fn without_views(
     for view in views.iter().rev() {
         run(&format!("{DROP} {}", view[0]), &view[0]).map(drop)?;
     }
+
     work()?;
     for view in &views {
         let [name, create, restore] = &view[..] else { continue };
         run(create, name)?;
+
         // The default privileges may give more than the view had.
         let grantees = format!(
             "SELECT DISTINCT rolname FROM pg_catalog.pg_class, aclexplode(relacl) JOIN pg_catalog.pg_roles r ON r.oid = grantee
@@ -79,5 +83,6 @@ pub(in crate::postgres) fn without_views(
             .collect();
         run(&format!("REVOKE ALL ON {name} FROM PUBLIC{roles}; {restore}"), name)?;
     }
+
     Ok(())
 }

@@ -47,6 +47,7 @@ impl Loader<'_> {
         for column in retyped {
             self.retype(column, should_apply)?;
         }
+
         Ok(())
     }
 
@@ -74,6 +75,7 @@ impl Loader<'_> {
             let alter = || self.execute(&format!("schema_changed: {statement}"), &statement).map(drop);
             without_views(&self.session, &table, &[&column.name], alter)?;
         }
+
         self.follower.statements.push(statement);
         crate::postgres::columns::apply_changes(&mut self.target.columns, &[ColumnChange::Retype(column)]);
         Ok(())
@@ -141,6 +143,7 @@ impl Loader<'_> {
             statement += &format!(", ALTER COLUMN {} DROP NOT NULL", quote_identifier(&column.name));
             column.not_null = false;
         }
+
         self.execute(context, &statement)?;
         self.follower.statements.push(statement);
         Ok(())

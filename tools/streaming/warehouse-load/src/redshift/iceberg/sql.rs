@@ -134,11 +134,13 @@ impl Batch {
             }
             Scope::All(Guard::Contained) => statements.push(self.contained(sql)),
         }
+
         statements.push((Check::Other, ledger_entry(sql, step, files)));
 
         if step.scope != Scope::Changes {
             statements.push((Check::Other, format!("DELETE FROM {target}")));
         }
+
         statements.extend(self.retyping(&target).map(|statement| (Check::Other, statement)));
         statements.extend(self.writing(sql, step));
         statements
@@ -192,6 +194,7 @@ impl Batch {
         ] {
             statements.push((Check::Other, create));
         }
+
         statements
     }
 
@@ -286,6 +289,7 @@ fn ledger_entry(sql: &Statements, step: &Step, files: &StagedFiles) -> String {
     let texts =
         [&sql.table_name(), &step.cursor.to_string(), &step.source, &files.sha256].map(|text| literal(text));
     let added = files.added_rows;
+
     format!(
         "INSERT INTO {} ({LOAD_COLUMNS}) SELECT {}, {added} + d.n, w.n - u.n, u.n, 0, {added} - w.n, 0, GETDATE() \
          FROM {} AS w, {updated} AS u, {deleted} AS d",

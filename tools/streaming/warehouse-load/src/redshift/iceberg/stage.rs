@@ -108,6 +108,7 @@ impl Stage {
                 json.extend_from_slice(value);
             }
         }
+
         json.push(b'}');
 
         self.row_bytes += json.len();
@@ -132,6 +133,7 @@ impl Stage {
             );
             return Err(Error::invalid(&self.context, reason));
         }
+
         self.store(&content, "rows").map(drop)
     }
 

@@ -52,6 +52,7 @@ impl TableAccess {
             }
             settings.extend(layer.clone());
         }
+
         settings
     }
 }
@@ -77,10 +78,12 @@ mod tests {
         let keys = |id: &str| json!({"s3.access-key-id": id, "s3.secret-access-key": "s"});
         let mut config = keys("table");
         config["s3.session-token"] = "t".into();
+
         let prefixes = [("s3a://b/t/data", "data"), ("s3://b/", "bucket")];
         let entries = prefixes.map(|(prefix, id)| json!({"prefix": prefix, "config": keys(id)}));
         let access: TableAccess =
             serde_json::from_value(json!({"config": config, "storage-credentials": entries})).unwrap();
+
         for (uri, id, token) in
             [("s3://b/t/data/", "data", None), ("s3://b/t/", "bucket", None), ("s3://c/", "table", Some("t"))]
         {

@@ -61,12 +61,14 @@ impl Session {
                 (name.to_owned(), percent_decode_str(value).decode_utf8_lossy().into_owned())
             })
             .collect();
+
         if let Some(name) =
             settings.keys().find(|name| !["warehouse", "scope", "oauth2-server-uri"].contains(&name.as_str()))
         {
             let reason = format!("the catalog's URL has the unknown parameter {name}");
             return Err(unsupported(reason).hint("there are: warehouse, scope, oauth2-server-uri").into());
         }
+
         let base_url = api_url(url);
         let mut rest = Self {
             client: Client::new(&options.http).map_err(|error| request_failure(&base_url, &error))?,
@@ -79,6 +81,7 @@ impl Session {
             settings,
             options,
         };
+
         let warehouse =
             rest.settings.get("warehouse").map(|name| format!("?warehouse={}", percent_encode(name, "")));
         let Some(config) = rest.get(&format!("config{}", warehouse.unwrap_or_default()))? else {
@@ -97,6 +100,7 @@ impl Session {
                 .collect::<Settings>()
         };
         let overrides = layer("overrides");
+
         if let Some(uri) = overrides.get("uri").filter(|uri| !uri.is_empty()) {
             let is_plain = |url: &str| url.starts_with("http://");
             if !(uri.starts_with("https://") || is_plain(uri) && is_plain(&self.base_url)) {
@@ -106,6 +110,7 @@ impl Session {
             }
             self.base_url = api_url(uri);
         }
+
         self.settings = layer("defaults")
             .into_iter()
             .chain(std::mem::take(&mut self.settings))
@@ -151,6 +156,7 @@ impl Session {
         if is_expired && matches!(self.options.login, Some(RestLogin::ClientCredentials(_))) {
             response = self.exchange(&self.authorized(&request, true)?);
         }
+
         match response {
             Ok(body) => Ok(Some(body)),
             Err(http_client::Error::Status { status, .. }) if status == expected_status => Ok(None),
@@ -168,6 +174,7 @@ impl Session {
         if (200..300).contains(&status) {
             return response.json(MAX_METADATA_BYTES);
         }
+
         let body: Value = response.json(1 << 20).unwrap_or_default();
         let message = body["error"]["message"].as_str().or(body["error"].as_str()).unwrap_or_default();
         let text = message.chars().filter(|c| !c.is_control()).take(500).collect();

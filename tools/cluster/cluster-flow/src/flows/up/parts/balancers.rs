@@ -67,6 +67,7 @@ impl Part<Up> for Balancers {
         if hosts.is_empty() {
             return Ok(());
         }
+
         let seed = run.seed();
         let seed_ca = seed.iter().find_map(Host::ca);
         let lacking = hosts.filter(|host| host.ca().is_none() || host.ca() != seed_ca);
@@ -75,6 +76,7 @@ impl Part<Up> for Balancers {
             let ca = run.output(&seed, &Remote::system("cat").arg(CA_CERTIFICATE))?;
             run.copy(&lacking, &[run.work.write_with_mode("ca.crt", ca.as_bytes(), 0o644)?], CA_CERTIFICATE)?;
         }
+
         // While one balancer reloads, the other serves. If one fails, the others stay as they are.
         let command = set_up(run, Verb::Apply).fan_options(&["--serial", "1", "--max-fail", "0"]);
         let holders = hosts.filter(|host| host.state.as_ref().is_some_and(|state| !state.vips.is_empty()));
@@ -112,6 +114,7 @@ fn check_addresses(run: &mut Run, balancers: &Hosts) -> Outcome {
     if addresses.is_empty() {
         return Ok(());
     }
+
     let interface = if balancers.iter().all(|host| host.entry.interface.is_some()) {
         Some("--iface={interface}")
     } else {
@@ -122,6 +125,7 @@ fn check_addresses(run: &mut Run, balancers: &Hosts) -> Outcome {
         .args(interface);
     let reply = run.fan_out(balancers, &command.fan_options(&["--records"]))?;
     let mut vips: Vec<Vip> = reply.records("vip")?;
+
     let results = reply.results()?;
     let silent = balancers.without(&balancers.named(vips.iter().map(|vip| vip.host.as_str())));
     for name in silent.names() {
@@ -135,13 +139,16 @@ fn check_addresses(run: &mut Run, balancers: &Hosts) -> Outcome {
             "check that the host has vip-status, and the interface of its entry",
         );
     }
+
     if !silent.is_empty() {
         return Ok(());
     }
+
     let held: Vec<_> = vips.iter().filter(|vip| vip.local).map(|vip| vip.address).collect();
     vips.retain(|vip| !held.contains(&vip.address) && !vip.holders.is_empty());
     vips.sort_by_key(|vip| vip.address);
     vips.dedup_by_key(|vip| vip.address);
+
     for vip in vips {
         let why = format!("another machine has the virtual address {}", vip.address);
         let fix = "choose a free address in network.vips, or take it from that machine";

@@ -82,6 +82,7 @@ fn intentions(run: &Run, up: &Up) -> Vec<String> {
             new_nodes.named(seed.names()).names().map(|name| format!("create the cluster on {name}")),
         );
     }
+
     if up.selects(&Join) {
         intentions.extend(new_nodes.without(&seed).names().map(|name| format!("join {name}")));
     }

@@ -54,11 +54,13 @@ impl Part<Up> for Hardening {
         if run.report.change_count > 0 || run.has_rolled {
             plan = run.query(hosts, &command(Verb::Plan).hiding_messages(|_| true))?;
         }
+
         let hosts = hosts.named(plan.changes()?.iter().map(Hosted::host));
         // A host that changes reports its own.
         let mut findings = plan.findings()?;
         findings.retain(|finding| hosts.names().all(|name| name != finding.host()));
         report_findings(run, findings);
+
         // The run then ends with the check of the traffic.
         run.has_rolled |= run.has_cluster() && !hosts.nodes().is_empty();
         let change = command(Verb::Apply).tolerating_findings();

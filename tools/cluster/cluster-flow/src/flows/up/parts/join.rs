@@ -44,12 +44,15 @@ impl Part<Up> for Join {
         if hosts.is_empty() {
             return Ok(());
         }
+
         let mut credentials = fetch_credentials(run)?;
         let complete = run.stage("credentials.json", Value::from(credentials.clone()).to_string())?;
         credentials.retain(|field, _| WORKER_FIELDS.contains(&field.as_str()));
+
         let token = run.stage("token.json", Value::from(credentials).to_string())?;
         let planes = hosts.control_planes();
         share_encryption_keys(run, &planes)?;
+
         // Control planes join one at a time, since each adds an etcd member.
         for (_, host) in planes.one_by_one() {
             run.step(&host, &join(up, &complete))?;
@@ -81,6 +84,7 @@ fn fetch_credentials(run: &mut Run) -> Outcome<Map<String, Value>> {
             return run.stop_with(&reply);
         }
     }
+
     let text = run.output(&seed, &Remote::system("cat").arg(CREDENTIALS))?;
     // The parser's message could quote a secret.
     Ok(serde_json::from_str(&text)
@@ -92,6 +96,7 @@ fn share_encryption_keys(run: &mut Run, planes: &Hosts) -> Outcome {
     if planes.is_empty() {
         return Ok(());
     }
+
     let keys = run.output(
         &run.seed(),
         &Remote::system("sh").args(["-c", r#"[ ! -e "$0" ] || cat "$0""#, ENCRYPTION_KEYS]),

@@ -69,6 +69,7 @@ impl Part<Up> for Kubeconfig {
                 "remove it, or name another file",
             );
         }
+
         Ok(())
     }
 
@@ -93,6 +94,7 @@ impl Part<Up> for Kubeconfig {
             return run
                 .refuse(1, format!("the cluster does not exist yet, so {} was not written", path.display()));
         }
+
         if let Some(content) = fetch_if_changed(run, hosts, path)? {
             run.save_file(Some("localhost"), "localhost", path, Some(content.as_bytes()))?;
             let path = values::quoting::shell_word(&path.to_string_lossy());

@@ -68,6 +68,7 @@ impl Part<Up> for Logging {
             if up.has_local_commands {
                 secrets = sections::stage_agent_files(run, SECTION)?;
             }
+
             if !run.findings.has_local_failure() {
                 if let Some(image) = &settings.image {
                     manifest = Some(render_daemon_set(run)?);
@@ -80,6 +81,7 @@ impl Part<Up> for Logging {
                 }
             }
         }
+
         Ok(Shippers {
             secrets,
             daemon_set: StagedAddon::rendered(run, ADDON, "logging", ROLLOUT_TIMEOUT_S, manifest)?,
@@ -116,10 +118,12 @@ fn converge(
 ) -> Outcome {
     let seed = run.seed();
     let marker = Remote::system("test").args(["-e", &format!("/var/lib/bareplane/addons/{ADDON}")]);
+
     // Only status 1 shows that it is absent.
     if daemon_set.is_removed() && run.is_running() && !run.result_of(&seed, &marker)?.is_negative() {
         daemon_set.converge(run, &seed, verb)?;
     }
+
     if let Some(settings) = run.platform().logging.clone() {
         for (server, tool, args) in server_documents(run, &settings)? {
             sections::on_server(run, server, tool, verb, &args)?;
@@ -130,6 +134,7 @@ fn converge(
         }
         run.send(hosts, secrets)?;
     }
+
     sections::converge_agents(run, hosts, SECTION, verb)?;
     if daemon_set.is_removed() { Ok(()) } else { daemon_set.converge(run, &seed, verb) }
 }
@@ -149,6 +154,7 @@ fn server_documents(
         };
         documents.push(("kibana", "kibana-objects", vec![dashboards]));
     }
+
     Ok(documents)
 }
 
@@ -161,6 +167,7 @@ fn streams(platform: &Platform, settings: &platform::Logging) -> Value {
     if let Some(keep) = &settings.keep {
         stream["keep"] = json!(keep);
     }
+
     let mut document = json!({"version": 1, "name": cluster, "streams": {cluster: stream}});
     if let Some(login) =
         platform.shipper_login().filter(|login| login.user.is_some() && settings.kind == "elasticsearch")
@@ -176,12 +183,14 @@ fn await_logs(run: &mut Run, hosts: &Hosts) -> Outcome {
     struct Heartbeat {
         message: String,
     }
+
     let snapshot = run.work.snapshot();
     let stream = run.platform().log_stream("journal");
     let filter = r#"process.name:"bareplane-heartbeat""#;
     let query =
         ["es-query", "--platform", &snapshot, "--index", &stream, "--since=5m", "--limit=100000", filter];
     let deadline = run.system.now() + ARRIVAL_TIMEOUT;
+
     loop {
         let reply = run.local_silently(&query, None)?;
         let heartbeats: Vec<Heartbeat> =
@@ -191,6 +200,7 @@ fn await_logs(run: &mut Run, hosts: &Hosts) -> Outcome {
         if silent.is_empty() {
             return Ok(());
         }
+
         if run.system.now() >= deadline {
             run.report.messages(&reply.messages);
             let why = "no log of this host has reached Elasticsearch";

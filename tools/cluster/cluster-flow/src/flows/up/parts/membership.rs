@@ -70,6 +70,7 @@ impl Part<Up> for Membership {
                 run.report_unresolved(&[run.finding(host.name(), "node-missing", why, fix)]);
             }
         }
+
         Ok(())
     }
 }

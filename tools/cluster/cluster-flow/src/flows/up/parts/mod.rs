@@ -112,10 +112,12 @@ impl Selection {
                 None => error.hint(format!("did you mean `--part {meant}`?")),
             }
         };
+
         let names: Vec<_> = list.split(',').filter(|name| !name.is_empty()).collect();
         if names.is_empty() {
             return Err(Error::invalid("", "--part takes a value"));
         }
+
         let find = |name: &str| all.iter().copied().find(|known| *known == name).ok_or_else(|| unknown(name));
         names.into_iter().map(find).collect::<Result<_, _>>().map(Self)
     }

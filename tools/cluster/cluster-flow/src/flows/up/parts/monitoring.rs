@@ -60,6 +60,7 @@ impl Part<Up> for Monitoring {
         if run.platform().monitoring.is_none() {
             return Ok(secrets);
         }
+
         if let Some(address) = run.platform().monitor_address() {
             if up.is_runnable {
                 secrets.of_server = zabbix_server::prepare(run, address)?;
@@ -77,6 +78,7 @@ impl Part<Up> for Monitoring {
                 ..Login::default()
             }));
         }
+
         if !run.findings.has_local_failure() && secrets.of_server.is_none() {
             servers::try_plan(run, "zabbix", &["zbx-sync", "notify", "plan"])?;
         }
@@ -118,6 +120,7 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Secrets, verb: Verb) -> Outco
     if let Some(of_server) = &secrets.of_server {
         zabbix_server::converge(run, hosts, of_server, verb)?;
     }
+
     let install = Remote::node_step("programs", verb).arg("/usr/sbin/zabbix_agentd=zabbix-agent,/usr/bin/jq");
     run.step(hosts, &install.timeout(NO_TIME_LIMIT))?;
     if settings.notify.is_some() || secrets.of_server.is_some() {
@@ -126,14 +129,17 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Secrets, verb: Verb) -> Outco
             &Remote::node_step("programs", verb).arg("/usr/bin/curl").timeout(NO_TIME_LIMIT),
         )?;
     }
+
     let synced = sync_hosts(run, &settings, verb)?;
     let findings = synced.findings()?;
+
     // An agent must not get a key that Zabbix has refused for its host.
     let failures = findings.iter().filter(|finding| verb == Verb::Apply && finding.is_failing());
     let refused = hosts.named(failures.map(|finding| finding.target.as_str()));
     if !refused.is_empty() {
         run.report.message(REFUSAL_NOTE);
     }
+
     // The actions come before the agents, since Zabbix runs one only for a problem that opens after it.
     if synced.status <= 1 {
         notify(run, verb.as_str())?;
@@ -145,6 +151,7 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Secrets, verb: Verb) -> Outco
         run.provide_commands(&hosts, REPORTER_COMMANDS)?;
         run.provide_commands(&poller, POLLER_COMMANDS)?;
     }
+
     let (for_all, for_poller): (Vec<_>, Vec<_>) =
         secrets.of_agents.into_iter().partition(|file| !file.name().starts_with("agents/bmc-"));
     let (for_all, for_control_planes): (Vec<_>, Vec<_>) =
@@ -153,6 +160,7 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Secrets, verb: Verb) -> Outco
     run.send(&hosts.control_planes(), &for_control_planes)?;
     run.send(&poller, &for_poller)?;
     sections::converge_agents(run, &hosts, SECTION, verb)?;
+
     if verb == Verb::Apply {
         await_values(run, &hosts)?;
     }
@@ -213,6 +221,7 @@ fn sync_hosts(run: &mut Run, settings: &platform::Monitoring, verb: Verb) -> Out
         &format!("--psk-identity={}", run.platform().psk_identity()),
         &run.work.write("monitored", run.inventory.selected().to_records()?)?,
     ]);
+
     args.extend(settings.templates.iter().map(|name| format!("--template={name}")));
     // Each pod that ends would send a message about its link.
     if settings.notify.is_some() {

@@ -41,6 +41,7 @@ impl Part<Up> for Network {
             let text = std::fs::read_to_string(run.local_path(manifest)).unwrap_or_default();
             images::look_up_own(run, "cluster.cni", &images::of_manifest(&text))?;
         }
+
         let addons = plugin_addons(run);
         if addons.is_empty() && up.sources.calico.path().is_none() {
             check_without_manifest(run, up);
@@ -65,12 +66,14 @@ impl Part<Up> for Network {
         for addon in &addons {
             addon.converge(run, hosts, Verb::Apply)?;
         }
+
         // The API may have been unavailable during the preflight.
         if up.sources.calico_manifest.is_some() && run.is_running() && !up.calico.has_compared_pools {
             calico::compare_pools(run, up)?;
             calico::compare_versions(run, up)?;
             run.report_differences()?;
         }
+
         converge_manifest(run, up, Verb::Apply)?;
         converge_dns(run, up, Verb::Apply)
     }

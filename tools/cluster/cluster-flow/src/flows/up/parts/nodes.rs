@@ -47,6 +47,7 @@ fn prepare(run: &mut Run, hosts: &Hosts, verb: Verb) -> Outcome {
             .timeout(NO_TIME_LIMIT)
     };
     run.step(&hosts.filter(|host| host.is_node() || host.has_role(Role::Etcd)), &node_prep())?;
+
     run.step(&hosts.balancers(), &node_prep().args(["--only", "firewall,hostname,time"]))?;
     if run.platform().defaults.selinux == Selinux::Permissive {
         run.step(&hosts.balancers().without(&hosts.nodes()), &node_prep().args(["--only", "selinux"]))?;

@@ -69,10 +69,12 @@ fn converge(run: &mut Run, hosts: &Hosts, files: &[HostFile], verb: Verb) -> Out
     let is_copied = Remote::system("sh").args(["-c", IS_COPIED]).arg(Arg::literal(&dir));
     let back_up =
         Remote::system("systemctl").args(["start", "bareplane-backup.service"]).timeout(NO_TIME_LIMIT);
+
     for (name, host) in hosts.one_by_one() {
         if run.try_output(&host, &is_copied)?.is_some() {
             continue;
         }
+
         let copy =
             [Hosted { host: Some(name.to_owned()), inner: change(name, &offsite.url, Action::Create) }];
         if verb == Verb::Plan {
@@ -89,5 +91,6 @@ fn converge(run: &mut Run, hosts: &Hosts, files: &[HostFile], verb: Verb) -> Out
             )]);
         }
     }
+
     Ok(())
 }

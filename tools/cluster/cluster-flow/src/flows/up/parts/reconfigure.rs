@@ -48,12 +48,14 @@ impl Part<Up> for Reconfigure {
         if up.comparison.is_none() || !run.is_running() || run.findings.is_forbidden() {
             return Ok(None);
         }
+
         let differing = run.findings.differences.iter().map(Hosted::host);
         let nodes = hosts.named(hosts.control_planes().names().chain(differing)).without(&up.resumed);
         let mut plan = SettingsPlan { nodes: nodes.clone(), ..SettingsPlan::default() };
         let of_nodes = run.start_on(&nodes, &command(up, Verb::Plan, &["--only", "node"]))?;
         let of_cluster = run.start_on(&plan.seed(run), &command(up, Verb::Plan, &["--only", "cluster"]))?;
         let mut findings = plan.add(&run.finish_query(of_nodes)?)?;
+
         // Only a node's own changes need a turn in the roll.
         let with_new_keys = hosts.filter(|host| plan.has_new_keys && host.has_role(Role::ControlPlane));
         let changing = hosts.named(plan.changes.iter().map(Hosted::host).chain(with_new_keys.names()));
@@ -65,6 +67,7 @@ impl Part<Up> for Reconfigure {
         if !run.findings.is_forbidden() && !changing.is_empty() {
             run.guard_roll(&changing, ROLL, &[])?;
         }
+
         up.expects_change |= !plan.changes.is_empty();
         Ok(Some(plan))
     }
@@ -92,6 +95,7 @@ impl Part<Up> for Reconfigure {
         if plan.has_new_keys {
             plan.rotate_keys(run, up, &hosts.control_planes())?;
         }
+
         comparison::compare_settings(run, up, &plan.nodes)
     }
 }
@@ -121,6 +125,7 @@ impl SettingsPlan {
         self.changes.extend(reply.changes()?);
         let mut findings = reply.findings()?;
         findings.retain(|finding| finding.check != "kubernetes-version");
+
         let is_key_change = |finding: &mut HostFinding| {
             finding.check == "encryption" && finding.severity != Severity::Critical
         };
@@ -133,6 +138,7 @@ impl SettingsPlan {
             self.changes.push(Hosted { host: finding.host, inner });
             self.has_new_keys = true;
         }
+
         Ok(findings)
     }
 
@@ -157,6 +163,7 @@ impl SettingsPlan {
             // An apply compares again at its end.
             findings.retain(|finding| run.is_plan() || finding.severity == Severity::Critical);
         }
+
         run.findings.differences.extend(findings);
     }
 
@@ -177,6 +184,7 @@ impl SettingsPlan {
         if self.seed(run).is_empty() {
             return Ok(());
         }
+
         // The first control plane changes the objects; the others only record them.
         let objects = command(up, Verb::Apply, &["--only", "cluster", "--ignore-findings"]);
         run.step(&self.nodes.control_planes(), &objects.fan_options(&["--serial", "1"]))
@@ -193,6 +201,7 @@ impl SettingsPlan {
             if reply.status == 0 {
                 return Ok(());
             }
+
             let mut options = vec!["--encryption-config", "/dev/stdin"];
             if reply.findings()?.iter().any(|finding| finding.check == "remove-key") {
                 run.step(&run.seed(), &Remote::command(TOOL, "rewrite-secrets").timeout(NO_TIME_LIMIT))?;
@@ -200,6 +209,7 @@ impl SettingsPlan {
             }
             self.roll(run, up, hosts, &options, &["--stdin", &next])?;
         }
+
         let advice = "one whose join is unfinished must first join or be reset";
         run.refuse(1, format!("the encryption keys did not reach every control plane; {advice}"))
     }

@@ -32,6 +32,7 @@ impl Part<Up> for Renewal {
             if up.comparison.is_some() { run.platform().cluster.certificate_renewal.clone() } else { None };
         let hosts = run.available(hosts);
         let Some((renewal, (_, host))) = renewal.zip(hosts.one_by_one().next()) else { return Ok(()) };
+
         // systemd-analyze also accepts an event that never comes, but then prints no time from now.
         let analysis =
             Remote::system("systemd-analyze").args(["calendar", "--"]).arg(Arg::literal(&renewal.schedule));

@@ -40,6 +40,7 @@ impl Part<Up> for Repositories {
                 exempt.push(*name);
             }
         }
+
         Ok(hosts.named(exempt))
     }
 

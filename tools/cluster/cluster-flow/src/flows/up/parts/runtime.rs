@@ -42,6 +42,7 @@ impl Part<Up> for Runtime {
         if secrets.is_empty() {
             return Ok(None);
         }
+
         let file = run.stage("registries.json", json!(secrets).to_string())?;
         Ok(Some(Arg::File("--registry-secrets=", file)))
     }
@@ -64,16 +65,19 @@ impl Part<Up> for Runtime {
             .args(secrets)
             .tolerating_findings();
         run.step(&hosts.new_nodes(), &apply)?;
+
         let Pending { changes, restarts, blocked } = Pending::read(run, hosts, &plan)?;
         let due = hosts.named(changes.iter().map(Hosted::host).chain(restarts.iter().map(Hosted::host)));
         for name in due.named(blocked.names()).names() {
             run.report
                 .message(format!("{name}: containerd keeps its settings until its findings are resolved"));
         }
+
         let due = if up.has_unfinished_roll(ROLL) { hosts.joined() } else { due }.without(&blocked);
         if due.is_empty() {
             return Ok(());
         }
+
         // Containers keep running while containerd restarts. So no drain is needed, and the only control plane stays up.
         let check = format!("{} >/dev/null", run.check_line(&plan));
         run.roll_or_abort(

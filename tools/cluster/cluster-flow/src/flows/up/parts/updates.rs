@@ -83,6 +83,7 @@ fn update_job(platform: &Platform) -> cli::Result<Value> {
         }
         logins.insert(name.into(), settings);
     }
+
     let mut updates = platform.image_updates.clone();
     let images = updates.iter_mut().flat_map(|updates| &mut updates.images);
     let key_files = images.filter_map(|image| Some((&image.name, image.public_key.as_mut()?)));
@@ -90,9 +91,11 @@ fn update_job(platform: &Platform) -> cli::Result<Value> {
         data.insert(format!("key-{index}"), BASE64.encode(read_public_keys(path, image)?.as_bytes()).into());
         *path = format!("/settings/key-{index}");
     }
+
     let updates = json!(updates);
     let settings = json!({"endpoints": {"charts": platform.endpoints.charts}, "logins": logins, "image_updates": updates});
     data.insert("settings.json".into(), BASE64.encode(settings.to_string().as_bytes()).into());
+
     let metadata = json!({"name": "image-update", "namespace": NAMESPACE, "labels": {"app.kubernetes.io/managed-by": "bareplane"}});
     let container = json!({
         "name": "image-update", "image": updates["image"],
@@ -106,6 +109,7 @@ fn update_job(platform: &Platform) -> cli::Result<Value> {
         "volumeMounts": [{"name": "settings", "mountPath": "/settings", "readOnly": true},
             {"name": "tmp", "mountPath": "/tmp"}],
     });
+
     let pod = json!({
         "restartPolicy": "Never", "automountServiceAccountToken": false, "enableServiceLinks": false,
         "securityContext": {"runAsNonRoot": true, "runAsUser": 65534, "runAsGroup": 65534, "fsGroup": 65534,
@@ -114,6 +118,7 @@ fn update_job(platform: &Platform) -> cli::Result<Value> {
         "volumes": [{"name": "settings", "secret": {"secretName": "image-update", "defaultMode": 0o440}},
             {"name": "tmp", "emptyDir": {}}],
     });
+
     Ok(json!({"apiVersion": "v1", "kind": "List", "items": [
         {"apiVersion": "v1", "kind": "Namespace",
             "metadata": {"name": NAMESPACE, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}},

@@ -44,6 +44,7 @@ impl Part<Up> for Upgrade {
         } else {
             Vec::new()
         };
+
         // A refusal for a version says more than one of the guard.
         if !nodes.is_empty()
             && run.findings.differences.iter().all(|finding| finding.check != "kubernetes-version")
@@ -51,6 +52,7 @@ impl Part<Up> for Upgrade {
             run.guard_roll(&up.upgrading, ROLL, &["--drain"])?;
             check_skew(run, up)?;
         }
+
         let calico = calico::compare_versions(run, up)?;
         up.expects_change |= !nodes.is_empty() || !calico.is_empty();
         Ok(UpgradePlan { nodes, calico })
@@ -76,9 +78,11 @@ impl Part<Up> for Upgrade {
                 .args(["--label", "before-upgrade"]);
             run.step(&run.seed(), &backup.timeout("45m"))?;
         }
+
         if plan.changes_etcd() {
             end_roll_of_nodes(run, up)?;
         }
+
         roll_until(run, up, &hosts.control_planes(), "control-plane", &[])?;
         if !plan.calico.is_empty() {
             network::converge_manifest(run, up, Verb::Apply)?;
@@ -150,6 +154,7 @@ fn plan_nodes(run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Vec<Hosted<C
     up.resumed = up
         .upgrading
         .named(findings.iter().filter(|finding| finding.check == "unfinished-upgrade").map(Hosted::host));
+
     let planned = hosts.name_set();
     let resumed = up.resumed.name_set();
     run.findings.differences.retain(|finding| match finding.check.as_str() {
@@ -170,8 +175,10 @@ fn check_skew(run: &mut Run, up: &Up) -> Outcome {
         run.forbid_failures(reply.findings()?);
         return Ok(());
     }
+
     let is_refused = run.findings.is_forbidden()
         || run.findings.missing.iter().any(|finding| finding.severity == Severity::Critical);
+
     // An interrupted kubeadm may have left the only API server down, and only continuing brings it back.
     if is_refused || !up.resumed.is_empty() {
         return Ok(());

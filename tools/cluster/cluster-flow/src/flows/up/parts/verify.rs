@@ -58,6 +58,7 @@ impl Part<Up> for Verify {
         } else if verify_within(run, NEW_NODE_TIMEOUT)? {
             run.step(hosts, &Remote::node_step("spread-dns", Verb::Apply))?;
         }
+
         // On a broken pod network the add-ons would time out, and end the run before its last check.
         if up.selects(&Addons) && Addons.is_needed(run) && !run.hosts().new_nodes().is_empty() {
             run.verify_traffic()?;

@@ -61,6 +61,7 @@ fn converge(run: &mut Run, hosts: &Hosts, files: Vec<HostFile>, verb: Verb) -> O
     let Some(offsite) = run.platform().offsite().cloned() else {
         return sections::converge_agents(run, hosts, SECTION, verb);
     };
+
     run.step(hosts, &Remote::node_step("programs", verb).arg("/usr/bin/restic").timeout(NO_TIME_LIMIT))?;
 
     // A node with a login of its own must see no other.
@@ -74,6 +75,7 @@ fn converge(run: &mut Run, hosts: &Hosts, files: Vec<HostFile>, verb: Verb) -> O
         };
         run.send(&receivers, &[file])?;
     }
+
     sections::converge_agents(run, hosts, SECTION, verb)?;
 
     if run.has_cluster() { report_held_claims(run) } else { Ok(()) }
@@ -95,6 +97,7 @@ fn report_held_claims(run: &mut Run) -> Outcome {
         let why = format!("the pods of {} are stopped, since {why}", state.claim);
         run.report_unresolved(&[run.finding(&run.cluster(), "claim-held", why, format!("run `{fix}`"))]);
     }
+
     Ok(())
 }
 
@@ -133,6 +136,7 @@ impl Part<Up> for LostVolumes {
         if hosts.is_empty() {
             return Ok(());
         }
+
         let seed = run.seed();
         let states = steps::survey(run, &seed)?;
 
@@ -154,6 +158,7 @@ fn claims_without_data(run: &mut Run, host: &Hosts, states: &[ClaimState]) -> Ou
             directories.push((&state.claim, directory));
         }
     }
+
     if directories.is_empty() {
         return Ok(Vec::new());
     }

@@ -35,10 +35,12 @@ pub(super) fn recognized_backends<'p, 'a>(proxies: &'p [Proxy<'a>]) -> Vec<&'p P
             || is_behind_api_port
             || has_api_name(proxy.section.name())
     };
+
     let evident: Vec<_> = candidates().filter(is_evident).collect();
     if !evident.is_empty() {
         return evident;
     }
+
     // Ingress controllers have these paths as well.
     let has_health_path = |proxy: &&Proxy| {
         let path = HealthCheck::new(proxy).request_field("uri").map_or("", |(_, path)| path);

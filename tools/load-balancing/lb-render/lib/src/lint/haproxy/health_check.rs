@@ -48,9 +48,11 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
             Some("tcp-check") => Some("tcp-check"),
             _ => None,
         };
+
         let is_rule = |line: &&Line| {
             Some(line.keyword()) == rule_keyword && matches!(line.word(1), "connect" | "send" | "expect")
         };
+
         // A section with an option or a rule of its own inherits no rules.
         let own_lines = &proxy.section.lines;
         let rules = if own_lines.iter().any(|line| is_rule(&line) || Some(line) == option) {
@@ -125,6 +127,7 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
         if !self.uses_tls(server) {
             return if self.accepts(400) == Some(false) { Some(Rejection::Plaintext) } else { None };
         }
+
         let (status, cause) = self.api_response(server)?;
         // Without anonymous authentication, the status is 401 instead of 403.
         let may_pass = |status| self.accepts(status) != Some(false);
@@ -147,10 +150,12 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
         if field("ver") == Some("HTTP/1.1") && !has_host {
             return Some((400, "HTTP/1.1 without a Host header".into()));
         }
+
         let has_credentials = mentions("authorization") || self.proxy.server_has(server, "crt");
         if has_credentials || mentions("uri-lf") || request_lines().any(Line::has_variable) {
             return None;
         }
+
         let path = uri.split('?').next().unwrap_or_default();
         let is_near_public_path = PUBLIC_PATHS.iter().any(|public| path.contains(public));
         match (method, PUBLIC_PATHS.contains(&path)) {

@@ -36,6 +36,7 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
     syntax::lint(config, &proxies, report);
     proxies.retain(|proxy| !proxy.is_disabled());
     traffic::lint_ports(&proxies, report);
+
     // The API's protocols are required only of backends that are known to be API servers.
     let recognized_backends = api::recognized_backends(&proxies);
     traffic::lint_api_route(&recognized_backends, &proxies, report);
@@ -43,6 +44,7 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
         traffic::lint_api_protocols(proxy, &proxies, report);
         lint_check_response(proxy, report);
     }
+
     let backends = api_backends(&proxies);
     for proxy in &backends {
         let may_be_api = !api::serves_other_service(proxy, &proxies);
@@ -51,6 +53,7 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
         lint_detection_time(proxy, !proxy.is_node_local(&proxies), report);
         lint_connections(proxy, report);
     }
+
     let api_frontends: Vec<_> = backends.iter().flat_map(|backend| backend.frontends(&proxies)).collect();
     for proxy in &proxies {
         traffic::lint_servers(proxy, report);
@@ -65,12 +68,14 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
             }
         }
     }
+
     for proxy in &proxies {
         let is_local = |bind: &Line| {
             ["127.", "localhost:", "[::1]:", "/", "unix@"]
                 .iter()
                 .any(|prefix| bind.word(1).starts_with(prefix))
         };
+
         let weak_login = proxy
             .lines()
             .find(|line| line.keyword() == "stats" && line.word(1) == "auth" && is_weak_login(line.word(2)));
@@ -80,6 +85,7 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
             report.add_finding(&rules::STATS_PASSWORD, Some(line.number), line.statement());
         }
     }
+
     lint_global(config, report);
 }
 
@@ -122,10 +128,12 @@ fn lint_health_check(proxy: &Proxy, may_be_api: bool, report: &mut Report) {
             report.add_finding(&rules::CHECK_PATH, Some(line.number), path);
         }
     }
+
     // Servers that track others have no check of their own to judge.
     let has_own_check = proxy.enabled_servers().any(|server| proxy.server_has(server, "check"));
     let shallow =
         rules::CHECK_SHALLOW.failing_if(may_be_api && has_own_check && !check.may_request_readiness());
+
     match (httpchk, check.option) {
         _ if check.is_http() => {}
         (Some(httpchk), Some(option)) => {
@@ -162,11 +170,13 @@ fn lint_detection_time<'a>(proxy: &Proxy<'a>, is_shared: bool, report: &mut Repo
         let pauses_ms = inter + (fall - 1.0).max(0.0) * duration("fastinter").unwrap_or(inter);
         (server, inter, fall, pauses_ms)
     };
+
     let checked_servers = proxy.enabled_servers().filter(|server| proxy.server_has(server, "check"));
     let slowest = checked_servers.map(timers).min_by(|(.., left), (.., right)| right.total_cmp(left));
     let Some((server, inter, fall, pauses_ms)) = slowest else { return };
     let connect_timeout_ms =
         proxy.timeout("connect").map_or(inter, |(_, connect_timeout_ms)| connect_timeout_ms.min(inter));
+
     // A plain TCP check only connects and waits for no response.
     let health_check = HealthCheck::new(proxy);
     let uses_tls = health_check.uses_tls(server);
@@ -182,10 +192,12 @@ fn lint_detection_time<'a>(proxy: &Proxy<'a>, is_shared: bool, report: &mut Repo
             format!("{connect_timeout_ms} ms"),
         );
     }
+
     let per_check_ms = check_timeout.map_or(inter, |(_, check)| {
         if awaits_response { connect_timeout_ms + check } else { connect_timeout_ms }
     });
     let total_ms = pauses_ms + fall * per_check_ms;
+
     if total_ms > 5000.0 {
         let line = check_timeout.filter(|_| awaits_response).map_or(server.number, |(line, _)| line.number);
         let unreachable_ms = pauses_ms + fall * per_check_ms.min(connect_timeout_ms);
@@ -205,6 +217,7 @@ fn lint_connections(proxy: &Proxy, report: &mut Report) {
         }
         Some(_) => {}
     }
+
     if proxy.option("redispatch").is_none() && proxy.servers().count() > 1 {
         report.add_finding(&rules::REDISPATCH, section_line, "no option redispatch");
     }
@@ -248,6 +261,7 @@ fn lint_bind(line: &Line, backends: &[&Proxy], local_addresses: &[IpAddr], repor
         {
             report.add_finding(&rules::BIND_ADDRESS, Some(line.number), line.statement());
         }
+
         let is_local =
             |server: &SocketAddr| server.ip().is_loopback() || local_addresses.contains(&server.ip());
         let clashes = |server: &SocketAddr| {
@@ -256,6 +270,7 @@ fn lint_bind(line: &Line, backends: &[&Proxy], local_addresses: &[IpAddr], repor
         };
         let servers = backends.iter().flat_map(|proxy| proxy.servers());
         let addresses = servers.filter_map(|server| server.word(2).parse::<SocketAddr>().ok());
+
         if let Some(server) = addresses.into_iter().find(|server| is_local(server) && clashes(server)) {
             report.add_finding(
                 &rules::PORT_CLASH,

@@ -36,6 +36,7 @@ impl<'a> Proxy<'a> {
                 _ => {}
             }
         }
+
         proxies
     }
 

@@ -17,6 +17,7 @@ const MAX_TIMEOUT_MS: f64 = 2_147_483_647.0;
 pub(super) fn lint(config: &Config, proxies: &[Proxy], report: &mut Report) {
     let mut mistakes: Vec<(&Line, String)> = Vec::new();
     let has_keyword = |keyword: &str| all_lines(config).any(|line| line.keyword() == keyword);
+
     // Conditional blocks hide statements from haproxy, and the modules of its commercial edition add keywords.
     if has_keyword(".if") || has_keyword("module-load") {
         return;
@@ -24,6 +25,7 @@ pub(super) fn lint(config: &Config, proxies: &[Proxy], report: &mut Report) {
     for line in statements(&config.preamble) {
         mistakes.push((line, format!("`{}` is outside a section", line.keyword())));
     }
+
     for section in &config.sections {
         for line in statements(&section.lines) {
             let mistake = match section.kind() {
@@ -34,6 +36,7 @@ pub(super) fn lint(config: &Config, proxies: &[Proxy], report: &mut Report) {
             mistakes.extend(mistake.map(|mistake| (line, mistake)));
         }
     }
+
     let last_global =
         |words: &[&str]| config.sections("global").filter_map(|global| global.last(words)).last();
     let verifies_by_default = last_global(&["ssl-server-verify"]).is_none_or(|line| line.word(1) != "none");
@@ -45,6 +48,7 @@ pub(super) fn lint(config: &Config, proxies: &[Proxy], report: &mut Report) {
             mistakes.extend(server_mistake(proxy, verifies_by_default));
         }
     }
+
     for (line, mistake) in mistakes {
         report.add_finding(&rules::REFUSED, Some(line.number), mistake);
     }
@@ -88,6 +92,7 @@ fn proxy_mistake(section: &Section, line: &Line) -> Option<String> {
     let unless_listed = |list: &str, what: &str, word: &str| {
         if is_listed(list, word) { None } else { Some(unknown(what, word, kind)) }
     };
+
     match (kind, keyword) {
         ("defaults", "bind" | "server") | ("frontend", "server") => {
             Some(format!("`{keyword}` is not allowed in {kind}"))
@@ -153,6 +158,7 @@ fn address_mistake(server: &Line) -> Option<String> {
     if !name.chars().all(|c| c.is_ascii_alphanumeric() || "._-:".contains(c)) {
         return Some(format!("`{name}` is not a valid name"));
     }
+
     let (host, port) = split_endpoint(endpoint)?;
     let has_valid_port = port.is_empty() || is_port(port.trim_start_matches(['+', '-']));
     if !is_host(host) || !has_valid_port { Some(format!("`{endpoint}` is not ADDRESS:PORT")) } else { None }
@@ -180,6 +186,7 @@ fn header_mistake(proxy: &Proxy, earlier: &[Proxy]) -> Option<String> {
             section.header.word(2)
         ));
     }
+
     let clashes = |other: &&Section| {
         other.name() == section.name()
             && (other.kind() == section.kind() || [other.kind(), section.kind()].contains(&"listen"))
@@ -201,6 +208,7 @@ fn reference_mistakes<'a>(proxy: &Proxy<'a>, proxies: &[Proxy]) -> Vec<(&'a Line
             Some(_) => {}
         }
     }
+
     let mut acls = HashSet::new();
     for line in proxy.lines() {
         if line.keyword() == "acl" {
@@ -232,6 +240,7 @@ fn server_mistake<'a>(proxy: &Proxy<'a>, verifies_by_default: bool) -> Option<(&
     if let Some(line) = health_check.misplaced_connect() {
         return Some((line, "`connect` must come before the other rules of a check".into()));
     }
+
     let mut names = HashSet::new();
     let servers = proxy.servers().filter(|server| server.keyword() == "server" && !server.has_variable());
     servers.into_iter().find_map(|server| {

@@ -24,9 +24,11 @@ pub(super) fn lint_ports(proxies: &[Proxy], report: &mut Report) {
                 format!("no bind in {}", header.statement()),
             );
         }
+
         let is_plain_tcp = |line: &&Line| {
             !line.has_word("interface") && !line.has_word("namespace") && !line.word(1).contains('@')
         };
+
         for line in proxy.binds().filter(is_plain_tcp) {
             for (host, port) in line.word(1).split(',').filter_map(split_endpoint) {
                 let host = if matches!(host, "" | "*") { "0.0.0.0" } else { host };
@@ -44,12 +46,14 @@ pub(super) fn lint_ports(proxies: &[Proxy], report: &mut Report) {
 pub(super) fn lint_servers(proxy: &Proxy, report: &mut Report) {
     let is_monitored =
         |server| ["check", "track", "agent-check"].iter().any(|word| proxy.server_has(server, word));
+
     // Without a second server, a failed check leaves no server to fail over to.
     if proxy.servers().nth(1).is_some() {
         for server in proxy.enabled_servers().filter(|server| !is_monitored(server)) {
             report.add_finding(&rules::CHECK_MISSING, Some(server.number), server.statement());
         }
     }
+
     let mut first_names = HashMap::new();
     for server in proxy.enabled_servers().filter(|server| server.keyword() == "server") {
         let first_name = *first_names.entry(server.word(2)).or_insert(server.word(1));
@@ -69,6 +73,7 @@ pub(super) fn lint_api_route(backends: &[&Proxy], proxies: &[Proxy], report: &mu
         proxies.iter().flat_map(Proxy::routes).any(|line| line.word(1).contains(['%', '$']));
     let has_frontends = proxies.iter().any(|proxy| proxy.binds().next().is_some());
     let is_routed = backends.iter().any(|backend| backend.frontends(proxies).next().is_some());
+
     if has_frontends
         && !is_routed
         && !has_dynamic_route
@@ -92,6 +97,7 @@ pub(super) fn lint_api_protocols(backend: &Proxy, proxies: &[Proxy], report: &mu
             report.add_finding(rule, Some(server.number), server.statement());
         }
     };
+
     let is_proxied_check = HealthCheck::new(backend).connect_has("send-proxy");
     let proxied_server = PROXY_PROTOCOL_KEYWORDS.into_iter().find_map(server_with);
     report_server(
@@ -101,6 +107,7 @@ pub(super) fn lint_api_protocols(backend: &Proxy, proxies: &[Proxy], report: &mu
     if backend.enabled_servers().all(|server| backend.server_value(server, "weight") == Some("0")) {
         report_server(&rules::NO_SERVER, backend.servers().next());
     }
+
     let terminates_tls = |frontend: &Proxy| frontend.binds().any(|bind| bind.has_word("ssl"));
     let frontends: Vec<_> = backend.frontends(proxies).collect();
     if frontends.iter().any(|frontend| terminates_tls(frontend)) {
@@ -109,10 +116,12 @@ pub(super) fn lint_api_protocols(backend: &Proxy, proxies: &[Proxy], report: &mu
     } else if backend.is_tcp() && !frontends.is_empty() {
         report_server(&rules::TLS_TWICE, server_with("ssl"));
     }
+
     for frontend in frontends {
         if let Some(bind) = frontend.binds().find(|bind| bind.has_word("accept-proxy")) {
             report.add_finding(&rules::ACCEPT_PROXY, Some(bind.number), bind.statement());
         }
+
         let header = &frontend.section.header;
         if terminates_tls(frontend) {
             let current_setting = format!("ssl in {}", header.statement());

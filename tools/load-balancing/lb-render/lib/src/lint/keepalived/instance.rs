@@ -30,6 +30,7 @@ impl<'a> Instance<'a> {
                 group.nodes().iter().any(|member| member.words().any(|name| name == node.word(1)))
             })
         });
+
         let priority = match node.get("priority") {
             Some(priority) => priority.word(1).parse().ok().filter(|priority| *priority > 0),
             // A master without a priority is the address owner.
@@ -44,6 +45,7 @@ impl<'a> Instance<'a> {
             priority: priority.unwrap_or(100),
             group,
         };
+
         let version = node.get("version").or(global_version).map(|version| version.word(1));
         let has_ipv6 = instance.addresses().iter().any(|(_, address)| address.is_ipv6());
         if version == Some("3") || has_ipv6 {
@@ -103,6 +105,7 @@ impl<'a> Instance<'a> {
         if self.version != VrrpVersion::V2 || self.is_strict() {
             return None;
         }
+
         let block = self.node.get("authentication")?;
         let setting = |name: &str| block.get(name).map_or("", |node| node.word(1)).to_owned();
         let kind = setting("auth_type");

@@ -24,6 +24,7 @@ pub(super) fn lint(config: &Config, report: &mut Report) {
     for node in config.find("vrrp_script") {
         lint_vrrp_script(node, report);
     }
+
     let instances = Instance::all_in_config(config);
     for (index, instance) in instances.iter().enumerate() {
         lint_election(instance, report);
@@ -38,6 +39,7 @@ pub(super) fn lint(config: &Config, report: &mut Report) {
             report.add_finding(&rules::DUPLICATE_VRID, Some(line), current_setting);
         }
     }
+
     if !instances.is_empty() {
         lint_global_defs(config, &instances, report);
     }
@@ -47,10 +49,12 @@ fn lint_vrrp_script(node: &Node, report: &mut Report) {
     if let Some(command) = node.get("script") {
         script::lint_invocation(command, report);
     }
+
     let integer_setting = |name: &str| node.get(name).and_then(|value| value.word(1).parse::<u32>().ok());
     if let Some(interval) = node.get("interval").filter(|_| integer_setting("interval").is_none()) {
         report.add_finding(&rules::INTERVAL_FRACTION, Some(interval.line), interval.statement());
     }
+
     let interval = integer_setting("interval").unwrap_or(1);
     let fall = integer_setting("fall").unwrap_or(1);
     if interval.saturating_mul(fall) > 3 {
@@ -59,6 +63,7 @@ fn lint_vrrp_script(node: &Node, report: &mut Report) {
             format!("interval {interval} x fall {fall} = {} s", interval.saturating_mul(fall));
         report.add_finding(&rules::DETECTION_SLOW, Some(line), current_setting);
     }
+
     if let Some(timeout) =
         node.get("timeout").filter(|_| integer_setting("timeout").is_some_and(|timeout| timeout > interval))
     {
@@ -78,6 +83,7 @@ fn lint_election(instance: &Instance, report: &mut Report) {
     if !instance.is_unicast() {
         report.add_finding(&rules::MULTICAST, Some(node.line), "no unicast_peer");
     }
+
     let advert = node.get("advert_int");
     let advert_line = Some(advert.unwrap_or(node).line);
     let current_setting = advert.map_or("advert_int 1, by default".into(), Node::statement);
@@ -87,9 +93,11 @@ fn lint_election(instance: &Instance, report: &mut Report) {
         }
         report.add_finding(&rules::VERSION_2, Some(node.line), "version 2");
     }
+
     if instance.advert_ms >= 1000 {
         report.add_finding(&rules::ADVERT_SLOW, advert_line, current_setting);
     }
+
     let skew = instance.timing().skew_ms();
     if skew > 150.0 {
         let line = node.get("priority").unwrap_or(node);
@@ -99,10 +107,12 @@ fn lint_election(instance: &Instance, report: &mut Report) {
             format!("{}: {skew:.0} ms", line.statement()),
         );
     }
+
     if let Some(state) = node.get("state").filter(|state| state.word(1) == "MASTER") {
         let rule = if instance.nopreempt() { &rules::MASTER_NOPREEMPT } else { &rules::STATE_MASTER };
         report.add_finding(rule, Some(state.line), state.statement());
     }
+
     let addresses = instance.addresses();
     if let Some((line, address)) =
         addresses.iter().find(|(_, address)| address.is_ipv4() != addresses[0].1.is_ipv4())
@@ -118,6 +128,7 @@ fn lint_tracking(instance: &Instance, report: &mut Report) {
         let line = Some(track.node.line);
         let weight = track.weight;
         let has_weight = weight != 0 && track.kind != "track_bfd";
+
         if let Some(reason) = &track.ignored_because {
             report.add_finding(&rules::TRACK_IGNORED, line, reason);
         } else if has_weight && instance.priority == 255 {
@@ -132,11 +143,13 @@ fn lint_tracking(instance: &Instance, report: &mut Report) {
             report.add_finding(&rules::WEIGHT_SLOW, line, format!("weight {weight}"));
         }
     }
+
     // With virtual servers the kernel balances, so there is no process to track.
     let config = instance.config;
     if tracks.is_empty() && !config.is_partial && config.find("virtual_server").next().is_none() {
         report.add_finding(&rules::HAPROXY_UNTRACKED, Some(instance.node.line), "");
     }
+
     let find_track = |kind: &str| tracks.iter().find(|track| track.kind == kind);
     if let Some(track) = find_track("track_file")
         && find_track("track_script").is_none()
@@ -155,6 +168,7 @@ fn lint_accept(instance: &Instance, report: &mut Report) {
     let may_accept = instance.version == VrrpVersion::V3 && node.get("accept").is_some();
     let strict = node.get("strict_mode").or_else(|| instance.config.global("vrrp_strict"));
     let cause = node.get("no_accept").or(strict.filter(|_| instance.is_strict() && !may_accept));
+
     if instance.priority < 255
         && let Some(cause) = cause
     {
@@ -172,6 +186,7 @@ fn lint_global_defs(config: &Config, instances: &[Instance], report: &mut Report
     {
         report.add_finding(&rules::SCRIPT_SECURITY, line, "");
     }
+
     if global_setting("vrrp_garp_master_refresh").is_none()
         && instances.iter().all(|i| i.node.get("garp_master_refresh").is_none())
     {
@@ -182,9 +197,11 @@ fn lint_global_defs(config: &Config, instances: &[Instance], report: &mut Report
     {
         report.add_finding(&rules::SPLIT_BRAIN_REPAIR, line, "");
     }
+
     if let Some(node) = global_setting("vrrp_rt_priority") {
         report.add_finding(&rules::REALTIME_RELOAD, Some(node.line), node.statement());
     }
+
     let has_subsecond_adverts = instances.iter().any(|instance| instance.advert_ms < 1000);
     if has_subsecond_adverts
         && global_setting("vrrp_priority").or_else(|| global_setting("vrrp_rt_priority")).is_none()

@@ -49,6 +49,7 @@ pub(super) fn lint(config: &Config, report: &mut Report) {
             }
         }
     }
+
     let blocks = config.find("vrrp_instance").chain(config.find("vrrp_script"));
     for block in blocks.flat_map(|block| [Some(block), block.get("authentication")]).flatten() {
         for node in block.nodes() {
@@ -66,6 +67,7 @@ fn lint_value(node: &Node, report: &mut Report) {
         None if keyword == "advert_int" => value.parse::<f64>().is_ok_and(|seconds| seconds >= 0.01),
         None => true,
     };
+
     if value.is_empty() && KEYWORDS_WITH_VALUE.contains(&keyword) {
         report.add_finding(&rules::REFUSED, Some(node.line), format!("`{keyword}` has no value"));
     } else if !is_valid && !value.contains("${_") {
@@ -86,9 +88,11 @@ pub(super) fn lint_required(instance: &Instance, report: &mut Report) {
             format!("`{}` is not an address", entry.keyword()),
         );
     }
+
     if instance.is_strict() && instance.is_unicast() {
         report.add_finding(&rules::REFUSED, line, "strict mode does not allow unicast_peer");
     }
+
     // What is missing may be in a file that was not read.
     if instance.config.is_partial {
         return;
@@ -99,9 +103,11 @@ pub(super) fn lint_required(instance: &Instance, report: &mut Report) {
     if node.get("interface").is_none() && (!instance.is_unicast() || instance.source_address().is_none()) {
         report.add_finding(&rules::REFUSED, line, "no interface");
     }
+
     if !instance.addresses().is_empty() || node.get("no_virtual_ipaddress").is_some() {
         return;
     }
+
     // An instance can also move routes, or run a script that moves a cloud's address.
     let other_effects =
         ["virtual_ipaddress_excluded", "virtual_routes", "virtual_rules", "notify", "notify_master"];

@@ -36,6 +36,7 @@ impl<'a> Track<'a> {
                 }
             }
         }
+
         tracks
     }
 
@@ -47,6 +48,7 @@ impl<'a> Track<'a> {
             "track_process" => &["vrrp_track_process"],
             _ => &["bfd_instance"],
         };
+
         let mut definitions = instance.config.nodes.iter();
         let definition =
             definitions.find(|other| keywords.contains(&other.keyword()) && other.word(1) == name);
@@ -64,8 +66,10 @@ impl<'a> Track<'a> {
             }
             Some(_) => None,
         };
+
         let defined_weight = definition.and_then(|definition| definition.get("weight"));
         let parse = |text: &str| text.parse().ok().filter(|weight: &i32| (-254..=254).contains(weight));
+
         // Files and processes have a default weight of 1 (keepalived.conf(5)).
         let default_weight = i32::from(matches!(kind, "track_file" | "track_process"));
         let weight = parse(node.word(2)).or_else(|| parse(defined_weight?.word(1))).unwrap_or(default_weight);

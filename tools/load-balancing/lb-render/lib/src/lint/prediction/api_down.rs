@@ -40,6 +40,7 @@ pub(super) fn predict(router: &VirtualRouter, master: usize) -> Prediction {
             ..prediction(Some(Vec::new()), NEEDS_API.reason)
         };
     }
+
     match results(&router.nodes[master]).find(|(_, result)| !matches!(result, ProbeResult::Passes(_))) {
         Some((_, ProbeResult::Unknown(reason))) => prediction(None, reason),
         Some(_) => prediction(None, "the holder releases the address, and the other nodes have other checks"),
@@ -54,6 +55,7 @@ pub(in crate::lint) fn lint(tool: &str, parsed_files: &ParsedFiles, findings: &m
         let nodes = vrrp_nodes(&members, parsed_files);
         let Some(checks) = nodes.iter().map(failing_check).collect::<Option<Vec<_>>>() else { continue };
         let addresses: Vec<_> = super::virtual_addresses(&members).collect();
+
         for ((file, instance), check) in members.iter().zip(checks) {
             let config = matching_haproxy_config(file, parsed_files);
             if config.is_some_and(|config| servers::serves_applications(config, &addresses)) {

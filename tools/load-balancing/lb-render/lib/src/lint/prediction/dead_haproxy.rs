@@ -49,9 +49,11 @@ pub(in crate::lint) fn lint(tool: &str, parsed_files: &ParsedFiles, findings: &m
                     && SPECIFIC_CHECKS.contains(&finding.check.as_str())
                     && !is_other_node
             });
+
             if has_cause || follows_other_checks(instance) {
                 continue;
             }
+
             let Some((rule, reason)) = violation(&nodes, index) else { continue };
             let has_haproxy = matching_haproxy_config(file, parsed_files).is_some()
                 || members.len() > 1 && !OTHER_BALANCERS.iter().any(|name| reason.contains(name));

@@ -44,6 +44,7 @@ pub(super) fn silent_failover(nodes: &[VrrpNode], master: usize) -> Outcome {
     else {
         return no_successor();
     };
+
     let node = &nodes[successor];
     Outcome {
         master: Some(successor),
@@ -64,6 +65,7 @@ pub(super) fn graceful_failover(nodes: &[VrrpNode], master: usize) -> Outcome {
     else {
         return no_successor();
     };
+
     Outcome {
         master: Some(successor),
         outage_ms: Some((skew, skew)),
@@ -96,6 +98,7 @@ pub(super) fn failover_after_check(
             _ => None,
         })
         .collect();
+
     failing_checks.sort_by(|(_, _, left, ..), (_, _, right, ..)| left.total_cmp(right));
     let mut priority = master_node.priority;
     for (check, min, max, formula, explanation) in &failing_checks {
@@ -111,9 +114,11 @@ pub(super) fn failover_after_check(
                 format!("that lowers {} from {previous_priority} to {priority}", master_node.name),
             )
         };
+
         let Some((failover_min, failover_max)) = failover.outage_ms else { continue };
         let min_detection_ms = if unknown_reason.is_some() { 0.0 } else { *min };
         let takeover = failover.explanation.trim_prefix(&master_node.name);
+
         return Outcome {
             outage_ms: Some((min_detection_ms + failover_min, max + failover_max)),
             formula: format!("{formula} + {}", failover.formula),
@@ -121,6 +126,7 @@ pub(super) fn failover_after_check(
             ..failover
         };
     }
+
     if let Some(explanation) = unknown_reason {
         return Outcome {
             master: None,
@@ -129,6 +135,7 @@ pub(super) fn failover_after_check(
             explanation: explanation.clone(),
         };
     }
+
     let explanation = match (failing_checks.last(), checks().next()) {
         (Some((check, ..)), _) => explain_no_failover(nodes, master, priority, &check.name),
         (None, Some((_, DetectionTime::Never(explanation)))) => explanation.clone(),
@@ -146,6 +153,7 @@ fn preemption(nodes: &[VrrpNode], master: usize, priority: i32) -> Outcome {
     let wait = |node: &VrrpNode| node.master_down_ms(advert_ms) + f64::from(node.preempt_delay_ms);
     let Some((successor, wait)) = first_to_expire(nodes, can_preempt, wait) else { return no_successor() };
     let node = &nodes[successor];
+
     // `preempt_delay` starts at the first advert with a lower priority (keepalived 2.2.7).
     let delay_term = if node.preempt_delay_ms > 0 {
         format!(" + preempt_delay {}", node.preempt_delay_ms)
@@ -169,6 +177,7 @@ fn explain_no_failover(nodes: &[VrrpNode], master: usize, priority: i32, check: 
         || nodes.iter().enumerate().filter(|(index, _)| *index != master).map(|(_, node)| node);
     let priority_drop_text =
         format!("{check} lowers {} from {} to {priority}", nodes[master].name, nodes[master].priority);
+
     match backup_nodes().max_by_key(|node| node.priority) {
         Some(best) if best.priority > priority => {
             format!(

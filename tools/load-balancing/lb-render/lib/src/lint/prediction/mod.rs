@@ -51,6 +51,7 @@ fn predict_router(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<P
             vips.push(vip);
         }
     }
+
     let router = VirtualRouter { vips, nodes: vrrp_nodes(members, parsed_files) };
     if let Some(rule) = split_brain_rule(members) {
         let explanation =
@@ -62,6 +63,7 @@ fn predict_router(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<P
             &explanation,
         )];
     }
+
     let Some(master) = election::initial_master(&router.nodes) else {
         let explanation =
             "their priorities are equal, and the source addresses, which then decide, are not in the files";
@@ -73,6 +75,7 @@ fn predict_router(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<P
     if config.is_some_and(|config| servers::serves_applications(config, &addresses)) {
         predictions.push(api_down::predict(&router, master));
     }
+
     predictions
 }
 
@@ -119,6 +122,7 @@ impl VirtualRouter {
                 election::graceful_failover(nodes, master),
             ),
         ];
+
         let holders = || Some(vec![nodes[master].name.clone()]);
         for case in ["host-killed", "carrier"] {
             predictions.push(if nodes.iter().any(|node| node.tracks_bfd) {
@@ -129,6 +133,7 @@ impl VirtualRouter {
                 with_local_server_loss(prediction, nodes[master].source_address, haproxy_config)
             });
         }
+
         predictions.extend(self.failback_prediction(master));
         predictions.extend(
             [("api-killed", ServerFailure::Killed), ("api-silent", ServerFailure::Silent)].map(
@@ -199,6 +204,7 @@ impl VirtualRouter {
         } else {
             format!("{} has nopreempt, and does not take it back", recovered_node.name)
         };
+
         let max_ms = if fails_back { advert_ms } else { 0 };
         let name = |node: &VrrpNode| Some(vec![node.name.clone()]);
         Some(Prediction {
@@ -256,6 +262,7 @@ impl VirtualRouter {
             holders_after,
             partial: None,
         };
+
         let formula = "unknown".into();
         let explanation = explanation.into();
         Prediction {
@@ -298,6 +305,7 @@ fn split_brain_rule(members: &[RouterMember]) -> Option<&'static str> {
                 || receiver.source_address().is_none_or(|source| sender.peers().contains(&source))
         };
         let is_version_2 = first_instance.version == VrrpVersion::V2;
+
         [
             ("pair-vrid", first_instance.vrid() != other.vrid()),
             ("pair-version", first_instance.version != other.version),

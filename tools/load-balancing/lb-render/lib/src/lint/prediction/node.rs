@@ -61,6 +61,7 @@ impl VrrpNode {
         let is_owner = instance.priority == 255;
         let down_timer_setting =
             node.get("down_timer_adverts").or_else(|| global_setting("vrrp_down_timer_adverts"));
+
         let tracks = Track::all_of(instance);
         let checks: Vec<_> = tracks
             .iter()
@@ -68,6 +69,7 @@ impl VrrpNode {
             .filter(|track| track.kind != "track_bfd" && (!is_owner || track.weight == 0))
             .map(|track| evaluate_track(track, host, parsed_files))
             .collect();
+
         // A positive weight is added while the check passes (keepalived.conf(5), vrrp_script).
         let priority_bonus: i32 = checks.iter().map(|check| check.weight.max(0)).sum();
         let priority = i32::from(instance.priority);
@@ -136,6 +138,7 @@ fn evaluate_track(track: &Track, host: &HostInfo, parsed_files: &ParsedFiles) ->
             kind => both(DetectionTime::Unknown(format!("{kind} was not evaluated"))),
         },
     };
+
     let weight = if track.ignored_because.is_some() { 0 } else { track.weight };
     let when_api_down = result_without_api(track, host, parsed_files).unwrap_or_else(|| {
         ProbeResult::Unknown(format!("the files do not show whether {name} needs an API server"))
@@ -151,6 +154,7 @@ fn result_without_api(track: &Track, host: &HostInfo, parsed_files: &ParsedFiles
     if track.is_reversed {
         return None;
     }
+
     let definition = track.definition?;
     match track.kind {
         "track_script" => Some(evaluate_script(definition, host, parsed_files).when_api_down),
@@ -183,6 +187,7 @@ fn script_detection(
     let fall = integer_setting("fall").unwrap_or(1).max(1);
     let check_name = definition.word(1);
     let probe = evaluate_script(definition, host, parsed_files);
+
     let detection = |result: &ProbeResult| match result {
         ProbeResult::Passes(explanation) => {
             DetectionTime::Never(format!("{check_name} does not notice it: {explanation}"))
@@ -196,6 +201,7 @@ fn script_detection(
             let min_intervals = fall - 1;
             let interval_ms = f64::from(interval);
             let run_ms = f64::from(run_ms);
+
             DetectionTime::Within {
                 min: f64::from(min_intervals) * interval_ms + run_ms,
                 max: f64::from(fall) * interval_ms + run_ms,
@@ -222,6 +228,7 @@ fn evaluate_script(definition: &Statement, host: &HostInfo, parsed_files: &Parse
     if let Some(problem) = script::invocation_problem(statement) {
         return unknown_probe(format!("keepalived starts it without a shell, and {problem}"));
     }
+
     let command = statement.word(1);
     let args = split_command(command);
     let is_shell = |program: &str| SHELLS.contains(&base_name(program));
@@ -231,9 +238,11 @@ fn evaluate_script(definition: &Statement, host: &HostInfo, parsed_files: &Parse
     {
         return shell::evaluate(text, host);
     }
+
     if let Some(probe) = Probe::from_command(command, host) {
         return probe;
     }
+
     let Some(script_name) = args.iter().find(|word| !is_shell(word) && !word.starts_with('-')) else {
         return unknown_probe("its command is empty".into());
     };
@@ -241,6 +250,7 @@ fn evaluate_script(definition: &Statement, host: &HostInfo, parsed_files: &Parse
     let Some(file) = parsed_files.scripts.iter().find(|file| base_name(&file.name) == script_name) else {
         return unknown_probe(format!("{script_name} is not among the files"));
     };
+
     let names_shell = file.text.lines().next().unwrap_or_default().split([' ', '!']).any(is_shell);
     match script::interpreter_problem(&file.text) {
         _ if is_shell(&args[0]) => shell::evaluate(&file.text, host),
@@ -261,6 +271,7 @@ fn process_detection(definition: &Statement) -> (DetectionTime, DetectionTime) {
         let explanation = format!("{check_name} follows `{tracked_process}`, not haproxy");
         return (DetectionTime::Never(explanation.clone()), DetectionTime::Never(explanation));
     }
+
     let delay = definition.get("terminate_delay").or_else(|| definition.get("delay"));
     let delay = delay.and_then(|delay| delay.word(1).parse::<f64>().ok()).unwrap_or(0.0) * 1000.0;
     let when_killed = DetectionTime::Within {
@@ -290,6 +301,7 @@ fn track_file_detection(
     if weight != 0 {
         return unknown_detection(format!("the value in {path} times {weight} counts for {check_name}"));
     }
+
     let Some(watcher) = parsed_files.units.iter().find_map(|file| watcher_command(file, path)) else {
         return unknown_detection(format!("unknown what writes {path}: also give the unit that starts it"));
     };
@@ -298,6 +310,7 @@ fn track_file_detection(
         option_text.and_then(|option_text| option_text.strip_suffix("ms")?.parse().ok()).unwrap_or(default)
     };
     let fall = watcher.iter().skip_while(|word| *word != "--fall").nth(1).and_then(|fall| fall.parse().ok());
+
     let interval_ms = option_ms("--interval", 100);
     let timeout_ms = option_ms("--timeout", 800);
     let hang_detection_ms = crate::timing::hang_detection_ms(interval_ms, timeout_ms, fall.unwrap_or(2));

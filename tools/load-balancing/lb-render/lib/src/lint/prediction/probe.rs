@@ -60,6 +60,7 @@ impl Probe {
         let command_args = split_words(command);
         let mut command_args: &[String] = &command_args;
         let mut timeout_ms = None;
+
         // Skip wrappers, as in `timeout 2 curl …` and `sudo curl …`.
         while let [first, rest @ ..] = command_args {
             match base_name(first) {
@@ -72,6 +73,7 @@ impl Probe {
                 _ => break,
             }
         }
+
         let (program, program_args) = command_args.split_first()?;
         let has_argument = |text: &str| program_args.iter().any(|word| word.contains(text));
         let if_about_haproxy = |probe: Self| {
@@ -79,6 +81,7 @@ impl Probe {
                 ProbeResult::Passes(format!("`{}` does not check haproxy", command.trim()));
             if has_argument("haproxy") { probe } else { Self::same_for_all_faults(&unrelated_result) }
         };
+
         let sends_signal_0 = program_args.iter().any(|word| word == "-0") || has_argument("-s0");
         match base_name(program) {
             "killall" | "pkill" | "kill" if sends_signal_0 => Some(if_about_haproxy(Self::process_check())),
@@ -104,6 +107,7 @@ impl Probe {
                     let probe = host.probe_url(target, ProbeResult::Fails(timeout_ms));
                     return Some(Self { when_api_down: unless_tolerated(probe.when_api_down), ..probe });
                 }
+
                 let track_file_only = ProbeResult::Passes("it checks the track file, not haproxy".into());
                 Some(match (has_argument("--haproxy-socket"), has_argument("--pidfile")) {
                     (true, _) => Self {
@@ -149,6 +153,7 @@ impl HostInfo {
         let Ok(port) = port.parse::<u16>() else {
             return unknown_probe(format!("the files do not show which host {url} is"));
         };
+
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
         let is_local = host == "localhost"
             || address.is_some_and(|address| {
@@ -164,6 +169,7 @@ impl HostInfo {
                 ProbeResult::Unknown(format!("the files do not show whether {url} needs an API server"))
             }
         };
+
         let probe = match &self.ports {
             Some(ports) if !ports.contains(&port) && (is_local || address.is_some()) => {
                 let reason = format!("it checks port {port}, where haproxy does not listen");

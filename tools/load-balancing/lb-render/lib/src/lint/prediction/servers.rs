@@ -40,6 +40,7 @@ pub(super) fn listen_ports(config: &Config) -> Option<Vec<u16>> {
             _ => return None,
         }
     }
+
     if ports.is_empty() { None } else { Some(ports) }
 }
 
@@ -100,6 +101,7 @@ pub(super) fn predict_server_loss(config: &Config, failure: ServerFailure) -> Op
         };
         return Some(ClientImpact { max_outage_ms, partial: None, formula: mark_down.formula, explanation });
     }
+
     let retry = Redispatch::new(proxy, failure);
     let partial_outage = if retry.wait_ms == Some(0.0) {
         None
@@ -115,6 +117,7 @@ pub(super) fn predict_server_loss(config: &Config, failure: ServerFailure) -> Op
             until_max_ms: mark_down.range_ms.map(|(_, max_outage_ms)| round_ms(max_outage_ms)),
         })
     };
+
     let symptom = match failure {
         ServerFailure::Killed => "is refused",
         ServerFailure::Silent => "gets no answer",
@@ -147,11 +150,13 @@ impl MarkDownTime {
         if !proxy.server_has(server, "check") {
             return Self { range_ms: None, formula: "no check".into() };
         }
+
         let duration = |name: &str| proxy.server_value(server, name).and_then(parse_duration_ms);
         let inter = duration("inter").unwrap_or(2000.0);
         let fastinter = duration("fastinter").unwrap_or(inter);
         let fall =
             proxy.server_value(server, "fall").and_then(|fall| fall.parse().ok()).unwrap_or(3.0_f64).max(1.0);
+
         // A check's connect timeout is min(timeout connect, inter) if `timeout check` is set, and `inter`
         // otherwise (haproxy 2.6 configuration manual, timeout check). The next check starts one interval
         // after the previous one ends.
@@ -160,6 +165,7 @@ impl MarkDownTime {
             _ => inter,
         };
         let per_check_ms = if failure == ServerFailure::Silent { connect_timeout_ms } else { 0.0 };
+
         // With `observe`, an error on a client's connection may bring the next check forward.
         let observes = proxy.server_value(server, "observe").is_some();
         let checks_early =
@@ -171,6 +177,7 @@ impl MarkDownTime {
         } else {
             String::new()
         };
+
         Self {
             range_ms: Some((min_ms, min_ms + first_check_ms)),
             formula: format!(
@@ -214,11 +221,13 @@ impl Redispatch {
         let Some(option) = proxy.option("redispatch") else {
             return no_redispatch("no `option redispatch`");
         };
+
         let interval = option.word(2).parse().unwrap_or(-1_i32);
         // The number of the first retry that goes to another server, counted from 1.
         if retries < 1 {
             return no_redispatch("no retries");
         }
+
         let redispatch_retry = if is_hash_based {
             match interval {
                 0 => return no_redispatch("`option redispatch 0` keeps it on the same server"),
@@ -228,9 +237,11 @@ impl Redispatch {
         } else {
             1
         };
+
         if redispatch_retry > retries {
             return no_redispatch("its retries end before one goes to another server");
         }
+
         let redispatch_wait_ms = match (failure, connect_timeout_ms) {
             // A retry on the same server waits min(timeout connect, 1 s).
             (ServerFailure::Killed, connect_timeout_ms) => {

@@ -16,6 +16,7 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
         .map(str::to_owned)
         .collect();
+
     let has_errexit = text.lines().next().is_some_and(|line| {
         line.starts_with("#!") && line.split(" -").skip(1).any(|options| options.contains('e'))
     });
@@ -24,6 +25,7 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
         let reason = format!("the effect of `{line}` in the script is unclear");
         script.probes.push(Probe::same_for_all_faults(&ProbeResult::Unknown(reason)));
     }
+
     let script_result = |select: fn(&Probe) -> &ProbeResult| {
         let deciding_result =
             script.probes.iter().map(select).find(|result| !matches!(result, ProbeResult::Passes(_)));
@@ -35,6 +37,7 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
     } else {
         script_result(|probe| &probe.when_killed)
     };
+
     Probe {
         when_killed,
         when_hung: script_result(|probe| &probe.when_hung),
@@ -53,6 +56,7 @@ fn always_succeeds(lines: &[String]) -> bool {
             name.contains("keepalived") || name.contains("start") || name.rsplit('.').next() == Some("sh")
         }
     };
+
     let last_command = lines.last().and_then(|line| line.rsplit("||").next()).unwrap_or_default().trim();
     let is_simple = !last_command.contains(['|', '&', ';', '>']);
     let succeeds =
@@ -113,6 +117,7 @@ impl ScriptAnalyzer<'_> {
                 index += 1;
             }
         }
+
         Ok(())
     }
 
@@ -140,6 +145,7 @@ impl ScriptAnalyzer<'_> {
         let fi_index = fi_index.ok_or(line)?;
         let body: Vec<_> = rest[..fi_index].iter().filter(|line| *line != "then").cloned().collect();
         let is_simple = body.iter().all(|line| !line.starts_with("if ") && !line.starts_with("el"));
+
         let condition =
             line.trim_start_matches("if").trim().trim_end_matches("then").trim().trim_end_matches(';');
         let (is_negated, condition) = match condition.strip_prefix("! ") {
@@ -149,6 +155,7 @@ impl ScriptAnalyzer<'_> {
         let body_fails = body.iter().any(|line| self.exits_with_failure(line));
         let looks_for_address =
             ["ip", "ifconfig"].contains(&base_name(condition.split(' ').next().unwrap_or_default()));
+
         if looks_for_address && !is_negated && is_simple {
             // `if ip addr | grep …` is true on the node that holds the address, which is the node that
             // matters.
@@ -167,6 +174,7 @@ impl ScriptAnalyzer<'_> {
         } else {
             return Err(line.to_owned());
         }
+
         Ok(fi_index)
     }
 
@@ -226,6 +234,7 @@ mod tests {
             script_results(kubeadm_script),
             (ProbeResult::Fails(Some(0)), ProbeResult::Fails(Some(2000)))
         );
+
         let script_with_function = "#!/bin/sh\nPORT=6443\ngive_up() {\n  echo \"*** $*\" 1>&2\n  exit 1\n}\n\
                         curl -sfk -m 1 \"https://localhost:${PORT}/healthz\" -o /dev/null || give_up \"dead\"\n";
         assert_eq!(
@@ -263,6 +272,7 @@ mod tests {
                 script_results(text)
             );
         }
+
         assert!(matches!(script_results("#!/bin/sh\necho well\n").0, ProbeResult::Passes(_)));
     }
 }

@@ -51,8 +51,10 @@ fn the_kubeadm_pair_needs_30_s_for_a_dead_haproxy_and_3_s_for_a_dead_host() {
         };
         (name, file_text)
     };
+
     let files = ["haproxy.cfg", "keepalived.conf", "keepalived-backup.conf", "check_apiserver.sh"].map(file);
     let predictions = predict_files(&files);
+
     // Ten failures 3 s apart, then 3 adverts of 1 s and a skew of 156/256 s, minus the age of the last
     // advert.
     assert_eq!(summary(&predictions, "haproxy-killed"), "keepalived>keepalived-backup 29609..33609");
@@ -62,10 +64,12 @@ fn the_kubeadm_pair_needs_30_s_for_a_dead_haproxy_and_3_s_for_a_dead_host() {
     assert_eq!(summary(&predictions, "keepalived-stopped"), "keepalived>keepalived-backup 609..609");
     assert_eq!(summary(&predictions, "failback"), "keepalived-backup>keepalived 0..1000");
     assert_eq!(summary(&predictions, "api-killed"), "keepalived>keepalived 0..0");
+
     let silent_server_outage = predictions
         .iter()
         .find(|candidate| candidate.case == "api-silent")
         .and_then(|candidate| candidate.fate.as_ref()?.partial);
+
     // Three checks, 2 s apart, each try to connect for min(5 s, 2 s). Clients wait for `timeout connect`.
     let partial = cluster_records::PartialOutage {
         one_in: Some(3),
@@ -74,6 +78,7 @@ fn the_kubeadm_pair_needs_30_s_for_a_dead_haproxy_and_3_s_for_a_dead_host() {
         until_max_ms: Some(12_000),
     };
     assert_eq!(silent_server_outage, Some(partial));
+
     let without_script = predict_files(&files[..3]);
     assert_eq!(summary(&without_script, "haproxy-killed"), "keepalived>? -..-", "its script was not read");
     assert!(
@@ -104,6 +109,7 @@ fn a_small_weight_or_nopreempt_prevents_failover() {
         "lb1>lb1 0..-",
         "an equal priority does not preempt"
     );
+
     let large_weight_script = "script \"killall -0 haproxy\"\n weight -2";
     assert_eq!(summary(&predict_pair(large_weight_script, "nopreempt"), "haproxy-killed"), "lb1>lb1 0..-");
     assert_eq!(
@@ -123,6 +129,7 @@ fn version_3_scales_the_skew_by_the_advert_interval() {
     let predictions = predict_pair("script \"pidof haproxy\"", version_3);
     assert_eq!(summary(&predictions, "keepalived-stopped"), "lb1>lb2 122..122");
     assert_eq!(summary(&predictions, "host-killed"), "lb1>lb2 522..722");
+
     let version_2_predictions = predict_pair("script \"pidof haproxy\"", "advert_int 0.2");
     assert_eq!(
         summary(&version_2_predictions, "host-killed"),
@@ -162,6 +169,7 @@ fn weights_within_a_sync_group_are_ignored() {
         summary(&predict_files(&[("lb1.conf", &lb1), ("lb2.conf", &lb2)]), "haproxy-killed"),
         "lb1>lb1 0..-"
     );
+
     let lb1 = lb1.replace("weight -20", "");
     let lb2 = lb2.replace("weight -20", "");
     assert_eq!(
@@ -181,6 +189,7 @@ fn a_sync_group_waits_for_its_slowest_member() {
             + &second_instance.replace("10.0.0.9", "10.0.0.10")
             + group
     };
+
     let predictions = predict_files(&[("lb1.conf", &grouped_conf(101)), ("lb2.conf", &grouped_conf(100))]);
     assert_eq!(
         summary(&predictions, "host-killed"),
@@ -206,6 +215,7 @@ fn predicts_each_virtual_address_separately() {
             .replace(" 7\n", " 8\n")
             .replace("10.0.0.9", "10.0.0.10")
     };
+
     let script = "script \"pidof haproxy\"";
     let lb1 = keepalived_conf(script, "", 101) + &second_instance(100);
     let lb2 = keepalived_conf(script, "", 100) + &second_instance(101);
@@ -277,21 +287,25 @@ fn a_failed_server_gets_connections_until_it_is_marked_down() {
         (Some(0.0), Some(cluster_records::PartialOutage { one_in, wait_ms, until_min_ms, until_max_ms }))
     };
     let two_servers = " server a 10.0.0.1:6443 check inter 3s fall 2\n server b 10.0.0.2:6443 check";
+
     // The first check fails within one interval, and the second 3 s later.
     assert_eq!(
         client_impacts(two_servers),
         [partial_outage(Some(2), None, 3000, Some(6000)), partial_outage(Some(2), None, 9000, Some(12_000))]
     );
+
     let redispatch = format!(" option redispatch\n{two_servers}");
     assert_eq!(
         client_impacts(&redispatch),
         [(Some(0.0), None), partial_outage(Some(2), Some(4000), 9000, Some(12_000))]
     );
+
     let leastconn = format!(" balance leastconn\n{redispatch}");
     assert_eq!(
         client_impacts(&leastconn),
         [(Some(0.0), None), partial_outage(None, Some(4000), 9000, Some(12_000))]
     );
+
     // A client that is bound to a server by its source address waits for the last of three retries, 1 s
     // apart.
     let source_hash = format!(" balance source\n{redispatch}");
@@ -302,6 +316,7 @@ fn a_failed_server_gets_connections_until_it_is_marked_down() {
             partial_outage(None, Some(12_000), 9000, Some(12_000))
         ]
     );
+
     let unchecked_config = redispatch.replace(" check inter 3s fall 2", "");
     assert_eq!(client_impacts(&unchecked_config)[1], partial_outage(Some(2), Some(4000), 0, None));
     assert_eq!(client_impacts(" server a 10.0.0.1:6443 check")[0], (None, None), "there is no other");
@@ -314,6 +329,7 @@ fn applications_go_down_with_the_api_only_if_its_check_releases_the_address() {
     let haproxy =
         "listen api\n bind :6443\n server a 10.0.0.1:6443\nlisten web\n bind :80\n server w 10.0.0.2:30080\n";
     let curl = "script \"/usr/bin/curl -fk https://localhost:6443/healthz\"";
+
     for (script, expected) in [
         (curl, "lb1> 0..-"),
         (&format!("{curl}\n weight -2"), "lb1>lb1 0..0"),

@@ -76,6 +76,7 @@ fn a_check_must_be_one_that_an_api_server_passes() {
     ] {
         assert_haproxy(&[("GET /readyz", request)], "check-rejected");
     }
+
     for request in [
         "GET /livez?verbose",
         "GET /\n http-check expect status 401",
@@ -95,6 +96,7 @@ fn api_servers_get_the_clients_tls_and_nothing_else() {
     for keyword in ["send-proxy", "send-proxy-v2-ssl", "check-send-proxy"] {
         assert_haproxy(&[("mode tcp", &format!("mode tcp\n default-server {keyword}"))], "proxy-protocol");
     }
+
     assert_haproxy(
         &[("mode tcp", "mode tcp\n default-server send-proxy"), ("500ms", "500ms no-send-proxy")],
         "",
@@ -137,6 +139,7 @@ fn reports_what_haproxy_refuses_but_not_what_it_may_accept() {
     ] {
         assert_haproxy(&[change], "refused");
     }
+
     assert_haproxy(&[("bind :6443", "bind \"${ADDRESS}\""), ("2h", "2hours")], "");
     assert_haproxy(&[("mode tcp", "mode tcp\n.if defined(NEW)\n keyword-of-tomorrow\n.endif")], "");
     assert_haproxy(
@@ -163,6 +166,7 @@ fn a_check_that_keepalived_ignores_moves_nothing() {
     let definition = "vrrp_script c {\n script \"pidof haproxy\"\n}\n";
     let pidof = ("script /c", "script \"pidof haproxy\"");
     assert_eq!(judge_pair(&[pidof], &[]), (String::new(), true));
+
     let definition_last = format!(" c\n }}\n}}\n{definition}");
     let changes: [&[(&str, &str)]; 4] = [
         &[pidof, (definition, ""), (" c\n }\n}\n", &definition_last)],
@@ -173,9 +177,11 @@ fn a_check_that_keepalived_ignores_moves_nothing() {
             ("haproxy\"\n}\n", "haproxy\"\n weight -9\n}\nvrrp_sync_group G {\n group {\n API\n }\n}\n"),
         ],
     ];
+
     for changes in changes {
         assert_eq!(judge_pair(changes, &[]), ("track-ignored".into(), false), "{changes:?}");
     }
+
     let included = ("vrrp_script c {\n script /c\n}", "include /etc/keepalived/scripts.conf");
     assert_eq!(judge_pair(&[included], &[]), (String::new(), false), "the definition may be in that file");
 }
@@ -225,6 +231,7 @@ fn fails_if_a_pair_keeps_the_address_on_a_dead_haproxy() {
     {
         assert_eq!(judge_script(body), ("check-blind".into(), false), "{body}");
     }
+
     for body in [
         "pidof haproxy || exit 1\nexit 0",
         "set -e\npidof haproxy\nexit 0",
@@ -233,6 +240,7 @@ fn fails_if_a_pair_keeps_the_address_on_a_dead_haproxy() {
     ] {
         assert_eq!(judge_script(body).0, "", "{body}");
     }
+
     let with_weight = |weight: &str| {
         let scripts = format!(
             "script \"pidof sshd\"\n}}\nvrrp_script h {{\n script \"pidof haproxy\"\n weight {weight}"
@@ -253,6 +261,7 @@ fn fails_for_what_lengthens_an_outage() {
     assert_haproxy(&[(" timeout server 2h\n", "")], "timeout-missing");
     assert_haproxy(&[(" option redispatch\n", "")], "redispatch");
     assert_haproxy(&[("500ms", "2s")], "");
+
     assert_haproxy(&[("500ms", "10s")], "check-slow");
     assert_haproxy(&[("10.0.0.2:6443", "10.0.0.2:6443 inter 10s")], "check-slow");
     let conf = |priority| multicast_conf(priority, 7, "10.0.0.9", "state MASTER");
@@ -266,6 +275,7 @@ fn curl_needs_a_deadline_in_any_form() {
     for body in ["curl -f https://localhost/", "URL=https://localhost/\ncurl -f \"$URL\""] {
         assert_eq!(judge(body), "script-deadline", "{body}");
     }
+
     for body in [
         "timeout 1 curl -f https://localhost/",
         "curl -f https://localhost/ \\\n  --max-time 1",

@@ -89,6 +89,7 @@ fn a_pair_that_survives_faults_gets_only_warnings() {
         let failures = findings.into_iter().filter(|finding| finding.status == records::Status::Fail);
         failures.map(|finding| finding.check).collect::<Vec<_>>()
     };
+
     assert!(failed_checks(&files).is_empty(), "{:?}", failed_checks(&files));
     // kubespray's proxy on every node has slow checks, but serves only its own node.
     let node_local_config = "defaults\n mode http\n option redispatch\n retries 5\n timeout connect 30s\n timeout client 15m\n timeout server 15m\n timeout check 30s\nfrontend kube_api_frontend\n bind 127.0.0.1:6443\n mode tcp\n default_backend kube_api_backend\nbackend kube_api_backend\n mode tcp\n balance leastconn\n default-server inter 15s downinter 15s rise 2 fall 2\n option httpchk GET /healthz\n http-check expect status 200\n server node1 10.0.0.1:6443 check check-ssl verify none\n server node2 10.0.0.2:6443 check check-ssl verify none\n";
@@ -97,6 +98,7 @@ fn a_pair_that_survives_faults_gets_only_warnings() {
         "{:?}",
         failed_checks(&[SourceFile::new("h", node_local_config)])
     );
+
     let shared_config = node_local_config.replace("127.0.0.1:6443", "*:6443");
     assert_eq!(
         failed_checks(&[SourceFile::new("h", &shared_config)]),
@@ -112,12 +114,14 @@ fn reports_the_problems_of_the_kubeadm_check_script() {
     {
         assert!(findings.iter().any(|f| f == check), "{check} not in {findings:?}");
     }
+
     assert!(!findings.iter().any(|f| f.starts_with("script-deadline")));
     assert!(
         lint_summary(&[("c", "#!/bin/sh\ncurl -fsS --cacert ca -m 1 https://localhost:6443/readyz\n")])
             .is_empty()
     );
     assert!(has_finding(&[("c", "#!/bin/sh\npidof haproxy\n")], "script-process"));
+
     let inline_script_conf = "vrrp_script a {\n script \"killall -0 haproxy\"\n}\n";
     assert!(
         has_finding(&[("k", inline_script_conf)], "script-process"),
@@ -210,6 +214,7 @@ fn compares_nodes_that_share_an_address() {
             .map(|check| check.split(':').next().unwrap_or_default().to_owned())
             .collect::<Vec<_>>()
     };
+
     assert!(pair_checks(&backup_conf).is_empty());
     assert_eq!(
         pair_checks(&backup_conf.replace("virtual_router_id 51", "virtual_router_id 52")),
@@ -220,6 +225,7 @@ fn compares_nodes_that_share_an_address() {
         pair_checks(&backup_conf.replace("priority 100", "priority 100\n version 3")),
         ["pair-version"]
     );
+
     assert_eq!(
         pair_checks(&backup_conf.replace("priority 100", "priority 100\n advert_int 2")),
         ["pair-advert"]
@@ -228,6 +234,7 @@ fn compares_nodes_that_share_an_address() {
     assert_eq!(pair_checks(&backup_conf.replace("state BACKUP", "nopreempt")), ["pair-nopreempt"]);
     assert_eq!(pair_checks(&unicast("10.77.0.11", "10.77.0.12", &backup)), ["pair-source-twice"]);
     assert_eq!(pair_checks(&edited_guide(1, &backup)), ["pair-peer"], "multicast beside unicast");
+
     assert_eq!(
         pair_checks(&backup_conf.replace("10.77.0.100\n", "10.77.0.100\n 10.77.0.101\n")),
         ["pair-addresses"]
@@ -237,6 +244,7 @@ fn compares_nodes_that_share_an_address() {
         pair_checks(&backup_conf.replace("        10.77.0.11\n", "        10.77.0.13\n")),
         ["pair-peer"]
     );
+
     assert_eq!(
         pair_checks(&backup_conf.replace("        10.77.0.11\n", "        10.77.0.11\n        10.77.0.12\n")),
         ["pair-self"]
@@ -253,6 +261,7 @@ fn reports_a_bind_to_the_virtual_address() {
         &[("h", &edited_guide(0, &[("bind *:6443", "bind 10.77.0.100:6443 transparent")]))],
         "bind-address"
     ));
+
     assert!(!has_finding(
         &[("h", &edited_guide(0, &[("bind *:6443", "bind 127.0.0.1:6443,[::]:6443")]))],
         "bind-address"
@@ -280,6 +289,7 @@ fn reports_missing_or_weak_checks_and_missing_timeouts() {
         &[("h", &edited_guide(0, &[("option redispatch", "no option redispatch")]))],
         "redispatch"
     ));
+
     for unset in ["", "timeout client 0"] {
         assert!(
             has_finding(&[("h", &edited_guide(0, &[("timeout client 20s", unset)]))], "timeout-missing"),
@@ -294,6 +304,7 @@ fn reports_all_parse_errors_with_their_lines() {
     let files = files.map(|(name, text)| SourceFile::new(name, text));
     let errors: Vec<_> =
         lint_files("lb-render", &files).unwrap_err().iter().map(ToString::to_string).collect();
+
     assert_eq!(
         errors,
         [
@@ -323,6 +334,7 @@ fn pairs_instances_by_router_id_and_compares_passwords() {
             .map(|check| check.split(':').next().unwrap().to_owned())
             .collect::<Vec<_>>()
     };
+
     assert!(
         pair_checks(&multicast_conf(100, 7, "10.0.0.9", &password("larkspur-and-what-nobody-reads")))
             .is_empty()
@@ -349,6 +361,7 @@ fn reports_a_weight_too_small_to_cause_a_failover() {
         reports_small_weight(&multicast_conf(120, 7, "10.0.0.9", "")),
         "an equal priority does not preempt"
     );
+
     assert!(!reports_small_weight(&multicast_conf(119, 7, "10.0.0.9", "")));
     assert!(!reports_small_weight(&multicast_conf(99, 7, "10.0.0.9", "")), "this node is not the master");
     assert!(!has_finding(
@@ -362,9 +375,11 @@ fn reports_settings_that_keepalived_rejects_or_ignores() {
     let base_conf = multicast_conf(101, 7, "10.0.0.9", "");
     let strict_conf = format!("global_defs {{\n vrrp_strict\n}}\n{base_conf}");
     assert!(has_finding(&[("k", &strict_conf)], "strict") && !has_finding(&[("k", &base_conf)], "strict"));
+
     let owner_conf = multicast_conf(255, 7, "10.0.0.9", "").replace("script /c", "script /c\n weight -20");
     assert!(has_finding(&[("k", &owner_conf)], "owner"));
     assert!(!has_finding(&[("k", &owner_conf.replace("priority 255", "priority 254"))], "owner"));
+
     let conf_with_second_instance =
         |address: &str| format!("{base_conf}{}", multicast_conf(101, 7, address, "").replace("API", "WEB"));
     assert!(has_finding(&[("k", &conf_with_second_instance("10.0.0.10"))], "vrid-twice"));
@@ -388,10 +403,12 @@ fn recognizes_api_backends_and_their_frontends() {
         &[("h", &api_and_web.replace(" option httpchk GET /readyz\n", ""))],
         "check-shallow"
     ));
+
     assert!(has_finding(
         &[("h", &api_and_web.replace("10.0.0.3:443 check", "10.0.0.3:443"))],
         "check-missing"
     ));
+
     let http_mode_config = api_and_web.replace("mode tcp", "mode http");
     assert!(
         has_finding(&[("h", &http_mode_config)], "mode-http")
@@ -440,6 +457,7 @@ fn reports_a_tls_handshake_limited_by_a_short_connect_timeout() {
         &[("h", &format!("{HAPROXY_DEFAULTS} timeout check 1s\n{API_PROXIES}"))],
         "check-hasty"
     ));
+
     let plaintext_check_config = API_PROXIES.replace("check-ssl verify none ", "");
     assert!(!has_finding(
         &[("h", &format!("{short_connect_defaults} timeout check 1s\n{plaintext_check_config}"))],
