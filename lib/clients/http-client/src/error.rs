@@ -176,6 +176,15 @@ impl Error {
 }
 
 impl Fault for Error {
+    fn http_status(&self) -> Option<u16> {
+        match self {
+            Self::Status { status, .. } => Some(*status),
+            Self::Proxy { error, .. } => error.http_status(),
+            Self::Servers(failures) => failures.decisive().http_status(),
+            _ => None,
+        }
+    }
+
     /// An unreachable, slow or overloaded server is transient; a bad certificate, a rejection or an invalid
     /// address is permanent.
     fn kind(&self) -> FaultKind {

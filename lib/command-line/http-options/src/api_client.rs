@@ -177,8 +177,7 @@ impl ApiClient {
 
 /// Adds a hint to a rejected login.
 fn with_hint(error: Error) -> Error {
-    let error_message = error.to_string();
-    if error_message.contains("answered 401") {
+    if error.http_status() == Some(401) {
         return error.hint("log in with --user and --password, or with --token");
     }
     error

@@ -2,7 +2,6 @@
 //! from `--login` and from the Docker and Podman configuration files, and flattens [`RouteArgs`]: mirrors, proxy
 //! and TLS.
 
-use std::convert::Infallible;
 use std::env;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -208,8 +207,9 @@ pub fn parse_key_source(text: &str) -> std::result::Result<SecretRef, String> {
 
 /// Converts a registry error with the error code `code` into a command error. Adds a login hint if the code
 /// is `denied`.
+#[expect(clippy::needless_pass_by_value, reason = "callers use it in `map_err`")]
 pub fn registry_error(context: impl Display, code: &str, error: impl Fault) -> Error {
-    let Err(command_error) = Err::<Infallible, _>(error).context(context);
+    let command_error = Error::from_fault(context, &error);
     if code == "denied" {
         command_error.hint(
             "use --login USER@HOST=env:NAME, or run `docker login`, `podman login` or `skopeo login` first",

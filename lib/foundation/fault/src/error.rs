@@ -15,6 +15,7 @@ pub struct Error {
     /// At least one reason; all errors of a document are reported together.
     reasons: Vec<String>,
     hint: Option<String>,
+    http_status: Option<u16>,
 }
 
 impl Error {
@@ -75,8 +76,22 @@ impl Error {
         self.hint.as_deref()
     }
 
+    /// Returns the HTTP status, if [`Context::context`] has made this error from a server's response.
+    pub fn http_status(&self) -> Option<u16> {
+        self.http_status
+    }
+
+    /// Creates an error that has the kind, the hint and the HTTP status of `fault`.
+    pub fn from_fault(context: impl Display, fault: &impl Fault) -> Self {
+        Self {
+            hint: fault.hint(),
+            http_status: fault.http_status(),
+            ..Self::new(fault.kind(), context, vec![format_chain(fault)])
+        }
+    }
+
     fn new(kind: FaultKind, context: impl Display, reasons: Vec<String>) -> Self {
-        Self { kind, context: context.to_string(), reasons, hint: None }
+        Self { kind, context: context.to_string(), reasons, hint: None, http_status: None }
     }
 }
 
@@ -96,10 +111,17 @@ impl Fault for Error {
     fn hint(&self) -> Option<String> {
         self.hint.clone()
     }
+
+    fn http_status(&self) -> Option<u16> {
+        self.http_status
+    }
 }
 
 /// Converts an error into a command's [`Error`], adding the failed operation and choosing the exit status.
 pub trait Context<T> {
+    /// The type of the error.
+    type Source;
+
     /// Marks a failure as one that the user has to fix (exit status 2).
     fn invalid(self, context: impl Display) -> Result<T>;
     /// Marks a failure as retryable (exit status 3).
@@ -107,22 +129,12 @@ pub trait Context<T> {
     /// Takes the exit status and the hint from the error's own [`Fault`] implementation.
     fn context(self, context: impl Display) -> Result<T>
     where
-        Self: HasFault;
-}
-
-/// A result whose error reports its [`FaultKind`] and possibly a hint.
-pub trait HasFault {
-    /// Returns the kind and hint of the error; `None` if the result is `Ok`.
-    fn fault(&self) -> Option<(FaultKind, Option<String>)>;
-}
-
-impl<T, E: Fault> HasFault for std::result::Result<T, E> {
-    fn fault(&self) -> Option<(FaultKind, Option<String>)> {
-        self.as_ref().err().map(|error| (error.kind(), error.hint()))
-    }
+        Self::Source: Fault;
 }
 
 impl<T, E: std::error::Error> Context<T> for std::result::Result<T, E> {
+    type Source = E;
+
     fn invalid(self, context: impl Display) -> Result<T> {
         self.map_err(|error| Error::invalid(context, format_chain(&error)))
     }
@@ -133,10 +145,9 @@ impl<T, E: std::error::Error> Context<T> for std::result::Result<T, E> {
 
     fn context(self, context: impl Display) -> Result<T>
     where
-        Self: HasFault,
+        E: Fault,
     {
-        let (kind, hint) = self.fault().unwrap_or((FaultKind::Invalid, None));
-        self.map_err(|error| Error { hint, ..Error::new(kind, context, vec![format_chain(&error)]) })
+        self.map_err(|error| Error::from_fault(context, &error))
     }
 }
 

@@ -22,6 +22,11 @@ pub trait Fault: std::error::Error {
         None
     }
 
+    /// Returns the HTTP status, if the failure is a server's response.
+    fn http_status(&self) -> Option<u16> {
+        None
+    }
+
     /// Returns the delay that the server requested before a retry, as HTTP's `Retry-After` does.
     fn retry_after(&self) -> Option<std::time::Duration> {
         None
