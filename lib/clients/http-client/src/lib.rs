@@ -24,7 +24,10 @@
 //! ```
 //!
 //! All calls block. A client can be shared between threads, but must not be used inside an async runtime.
+//!
+//! [`ApiClient`] adds retries and the errors of a command, for a JSON API.
 
+mod api_client;
 mod client;
 mod credentials;
 mod error;
@@ -37,6 +40,7 @@ mod stream;
 mod transport;
 mod tunnel;
 
+pub use api_client::{ApiClient, RequestLimits};
 pub use client::{Client, Options};
 pub use connection::Proxy;
 pub use connection::tls::{Identity, Trust};

@@ -16,7 +16,6 @@
 //!
 //! [`metrics_server`] is the other direction: it serves the page of `--listen`.
 
-mod api_client;
 pub mod metrics_server;
 mod proxy;
 mod tls;
@@ -30,7 +29,7 @@ use cli::{Context, Duration, Result, RunContext, read_secret};
 use fault::SecretRef;
 use http_client::{Client, Options, Token};
 
-pub use api_client::ApiClient;
+pub use http_client::ApiClient;
 pub use http_client::{Request, percent_encode};
 pub use proxy::ProxyArgs;
 pub use tls::TlsArgs;
@@ -156,19 +155,12 @@ impl ConnectionArgs {
     /// # Errors
     /// Fails if a certificate is invalid.
     pub fn client_with(&self, options: &Options, ctx: &RunContext) -> Result<ApiClient> {
-        let url = options.servers.first().cloned().unwrap_or_default();
-        let all_urls = options.servers.join(",");
-        let client = Client::new(options);
-
-        Ok(ApiClient {
-            client: client.context(format!("asking {all_urls}"))?.with_stop(&ctx.stop),
-            stop: Arc::clone(&ctx.stop),
-            url,
-            all_urls,
-            request_timeout: self.request_timeout.into(),
+        let limits = http_client::RequestLimits {
+            timeout: self.request_timeout.into(),
             max_attempts: self.tries,
             deadline: ctx.deadline,
-        })
+        };
+        ApiClient::new(options, limits, &ctx.stop)
     }
 }
 

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::{Context, Error, Result};
+use fault::{Context, Error, Result};
 use fault::{Fault, FaultKind};
-use http_client::{Client, Request, Response};
 use process::{Retry, StopSignal};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use crate::{Client, Options, Request, Response};
 
 /// The largest JSON response body that is accepted.
 const MAX_RESPONSE_BYTES: u64 = 64 << 20;
@@ -18,18 +19,48 @@ const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duratio
 /// A client for one server's API, created by [`ServerArgs::client`](crate::ServerArgs::client).
 #[derive(Clone, Debug)]
 pub struct ApiClient {
-    pub(crate) client: Client,
-    pub(crate) stop: Arc<StopSignal>,
+    client: Client,
+    stop: Arc<StopSignal>,
     /// The first server, for which requests are built.
-    pub(crate) url: String,
+    url: String,
     /// All servers, for messages.
-    pub(crate) all_urls: String,
-    pub(crate) request_timeout: Duration,
-    pub(crate) max_attempts: u32,
-    pub(crate) deadline: Instant,
+    all_urls: String,
+    request_timeout: Duration,
+    max_attempts: u32,
+    deadline: Instant,
+}
+
+/// The limits of an [`ApiClient`]'s requests.
+#[derive(Clone, Copy, Debug)]
+pub struct RequestLimits {
+    /// The time for one attempt.
+    pub timeout: Duration,
+    /// The most attempts of one request.
+    pub max_attempts: u32,
+    /// The time by which all requests must have ended.
+    pub deadline: Instant,
 }
 
 impl ApiClient {
+    /// Creates a client that fails over between the servers of `options`.
+    ///
+    /// # Errors
+    /// Fails if a certificate is invalid.
+    pub fn new(options: &Options, limits: RequestLimits, stop: &Arc<StopSignal>) -> Result<Self> {
+        let all_urls = options.servers.join(",");
+        let client = Client::new(options).context(format!("asking {all_urls}"))?;
+
+        Ok(Self {
+            client: client.with_stop(stop),
+            stop: Arc::clone(stop),
+            url: options.servers.first().cloned().unwrap_or_default(),
+            all_urls,
+            request_timeout: limits.timeout,
+            max_attempts: limits.max_attempts,
+            deadline: limits.deadline,
+        })
+    }
+
     /// Sends a GET request and parses the JSON response. `path` starts with a slash.
     ///
     /// # Errors
@@ -96,7 +127,7 @@ impl ApiClient {
     pub fn send_once<T>(
         &self,
         request: &Request,
-        read: impl FnOnce(Response) -> http_client::Result<T>,
+        read: impl FnOnce(Response) -> crate::Result<T>,
     ) -> Result<T> {
         self.client.send(request, self.request_deadline()).and_then(read).context(self.error_context(request))
     }
@@ -106,7 +137,7 @@ impl ApiClient {
     ///
     /// # Errors
     /// As [`ApiClient::get`].
-    pub fn stream<T>(&self, path: &str, read: impl FnOnce(Response) -> http_client::Result<T>) -> Result<T> {
+    pub fn stream<T>(&self, path: &str, read: impl FnOnce(Response) -> crate::Result<T>) -> Result<T> {
         let request = Request::get(&self.url_of(path)).stall_timeout(self.request_timeout);
         self.client.send(&request, self.deadline).and_then(read).context(self.error_context(&request))
     }
@@ -134,7 +165,7 @@ impl ApiClient {
     pub fn send_with_retries<T>(
         &self,
         request: &Request,
-        read: impl FnMut(Response) -> http_client::Result<T>,
+        read: impl FnMut(Response) -> crate::Result<T>,
     ) -> Result<T> {
         self.send_while(request, read, |_| true)
     }
@@ -149,8 +180,7 @@ impl ApiClient {
             request,
             |response| response.error_for_status()?.json(MAX_RESPONSE_BYTES),
             |error| {
-                !error.may_have_arrived()
-                    || matches!(error, http_client::Error::Status { status: 429 | 503, .. })
+                !error.may_have_arrived() || matches!(error, crate::Error::Status { status: 429 | 503, .. })
             },
         )
     }
@@ -159,12 +189,12 @@ impl ApiClient {
     fn send_while<T>(
         &self,
         request: &Request,
-        mut read: impl FnMut(Response) -> http_client::Result<T>,
-        can_repeat: impl Fn(&http_client::Error) -> bool,
+        mut read: impl FnMut(Response) -> crate::Result<T>,
+        can_repeat: impl Fn(&crate::Error) -> bool,
     ) -> Result<T> {
         let retry = Retry::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1).stop(&*self.stop);
         let result = retry.max_attempts(self.max_attempts).deadline(self.deadline).run_if(
-            |error: &http_client::Error| error.kind() == FaultKind::Unavailable && can_repeat(error),
+            |error: &crate::Error| error.kind() == FaultKind::Unavailable && can_repeat(error),
             || self.client.send(request, self.request_deadline()).and_then(&mut read),
         );
         result.context(self.error_context(request)).map_err(with_hint)
