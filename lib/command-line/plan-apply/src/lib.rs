@@ -17,7 +17,10 @@ mod subcommand;
 
 pub use change_files::{apply, check, plan, plan_report, recover, undo};
 pub use file_transaction::NodeLock;
-pub use objects::{DesiredObject, JournalArgs, ObjectServer, RefusedChange, ServerIdentity, is_superset};
+pub use file_transaction::objects::{
+    DesiredObject, ObjectServer, RefusedChange, ServerIdentity, is_superset,
+};
+pub use objects::JournalArgs;
 pub use remaining::{report_remaining, verify};
 pub use root_args::{FileUndoArgs, KeepArgs, RootArgs};
 pub use subcommand::{DocumentArg, ObjectCommand};

@@ -2,7 +2,7 @@
 
 use cli::{Duration, Input, Out, Result, RunContext};
 
-use crate::objects::{self, DesiredObject, JournalArgs, ObjectServer};
+use crate::{DesiredObject, JournalArgs, ObjectServer, objects};
 
 /// The subcommands `check`, `plan`, `apply` and `undo`; `S` holds the server's connection options.
 #[derive(Clone, Debug, clap::Subcommand)]

@@ -43,6 +43,8 @@
 //!
 //! Undo restores content, mode and owner. It does not restore timestamps, hard links or extended attributes,
 //! because files are replaced rather than rewritten.
+//!
+//! [`objects`] gives the same guarantees for what a server stores by name.
 
 mod compare;
 mod desired;
@@ -50,6 +52,7 @@ mod host;
 mod journal;
 mod live;
 mod node_lock;
+pub mod objects;
 mod plan;
 mod report;
 mod undo;

@@ -1,8 +1,10 @@
 //! Tests of apply and undo against an in-memory server.
 use std::collections::BTreeMap;
+use std::time::SystemTime;
 
-use cli::{Answer, Error, Format, Out};
-use serde_json::json;
+use cli::{Error, Format};
+use file_transaction::objects::{RefusedChange, ServerIdentity};
+use serde_json::{Value, json};
 
 use super::*;
 

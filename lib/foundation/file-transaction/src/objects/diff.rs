@@ -2,12 +2,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use cli::{Answer, Out, Result};
+use fault::Result;
 use records::{Finding, Rule, Severity};
 use serde_json::Value;
 
 use super::journal::Operation;
-use super::{DesiredObject, ObjectServer, RefusedChange, is_in_sync};
+use super::{DesiredObject, ObjectServer, OnChanges, RefusedChange, is_in_sync};
 
 /// The changes that would bring the server in line with the document.
 pub(super) struct Diff {
@@ -44,7 +44,7 @@ impl Diff {
     }
 }
 
-/// Prints a finding for each object; the answer is no if one differs from the document.
+/// Returns a finding for each object, which fails if the object differs from the document.
 ///
 /// # Errors
 /// Fails if a request fails.
@@ -52,35 +52,36 @@ pub fn check(
     tool: &'static str,
     server: &mut impl ObjectServer,
     desired: &[DesiredObject],
-    out: &mut Out,
-) -> Result {
+) -> Result<Vec<Finding>> {
     let rule = Rule::new(tool, "as-wanted", Severity::Medium, "the server differs from the document")
         .fix("plan shows the difference, apply removes it");
+
     let diff = Diff::compute(server, desired)?;
     let refused: HashMap<_, _> =
         diff.refused_changes.iter().map(|refused| (&refused.name, refused)).collect();
-    let differing_names = diff.operations.iter().map(|operation| &operation.name);
-    let differing_names = differing_names.chain(diff.refused_changes.iter().map(|refused| &refused.name));
-    let failing_names: HashSet<_> = differing_names.clone().collect();
+    let mut differing_names: Vec<_> = diff.operations.iter().map(|operation| &operation.name).collect();
+    differing_names.extend(diff.refused_changes.iter().map(|refused| &refused.name));
+    let failing_names: HashSet<_> = differing_names.iter().copied().collect();
 
+    // The document's objects come first, and then the orphans.
     let mut seen_names = HashSet::new();
-    let names = desired
-        .iter()
-        .map(|entry| &entry.name)
-        .chain(differing_names)
-        .filter(|name| seen_names.insert(*name));
-    let findings = names.map(|name| {
+    let mut findings = Vec::new();
+    for name in desired.iter().map(|entry| &entry.name).chain(differing_names) {
+        if !seen_names.insert(name) {
+            continue;
+        }
         let finding = rule.pass_if(name, !failing_names.contains(name));
-        match refused.get(name) {
+        findings.push(match refused.get(name) {
             Some(refused) => refused.explain(finding),
             None => finding,
-        }
-    });
-    out.emit_findings(findings.chain(server.unresolved_findings(desired)?))
+        });
+    }
+
+    findings.extend(server.unresolved_findings(desired)?);
+    Ok(findings)
 }
 
-/// Prints the changes that apply would make, and findings for those it cannot make; the answer is no if
-/// there are any.
+/// Reports the changes that apply would make, and returns findings for those that it cannot make.
 ///
 /// # Errors
 /// Fails if a request fails.
@@ -88,16 +89,15 @@ pub fn plan(
     tool: &'static str,
     server: &mut impl ObjectServer,
     desired: &[DesiredObject],
-    out: &mut Out,
-) -> Result {
+    on_changes: OnChanges,
+) -> Result<Vec<Finding>> {
     let diff = Diff::compute(server, desired)?;
-    for operation in &diff.operations {
-        out.emit(&operation.to_change_record())?;
-    }
-    let findings_result = out.emit_findings(
-        refusal_findings(tool, &diff.refused_changes).chain(server.unresolved_findings(desired)?),
-    )?;
-    Ok(if diff.operations.is_empty() { findings_result } else { Answer::No })
+    let records: Vec<_> = diff.operations.iter().map(Operation::to_change_record).collect();
+    on_changes(&records)?;
+
+    let mut findings: Vec<_> = refusal_findings(tool, &diff.refused_changes).collect();
+    findings.extend(server.unresolved_findings(desired)?);
+    Ok(findings)
 }
 
 pub(super) fn refusal_findings(

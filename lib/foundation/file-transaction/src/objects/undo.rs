@@ -1,37 +1,47 @@
 //! Reverts the last apply, on the target that it changed.
 
-use cli::{Answer, Context, Error, Out, Result, StepReporter};
+use std::path::Path;
+
+use fault::{Context, Error, Result};
+use records::Finding;
 use serde_json::Value;
 
-use super::apply::{await_effect, execute_operations, ineffective_findings, remove_if_exists};
+use super::apply::{accepted, await_effect, execute_operations, ineffective_findings, remove_if_exists};
 use super::diff::refusal_findings;
 use super::journal::{Operation, Transaction};
-use super::{JournalArgs, ObjectServer, is_in_sync};
+use super::{ObjectServer, OnChanges, is_in_sync};
 
-/// Restores what the last apply replaced. Changes nothing and exits with status 1, with a step record, if the
-/// journal belongs to another target (`other-target`) or an object was edited since (`changed-since`).
+/// The outcome of an undo.
+#[derive(Debug)]
+pub enum Undone {
+    /// The reverts were sent. The findings are those that were rejected or are not in effect.
+    Reverted(Vec<Finding>),
+    /// Nothing was changed, since the journal belongs to another server. The text says why.
+    OtherTarget(String),
+    /// Nothing was changed, since the object of this name was edited after the apply.
+    ChangedSince(String),
+}
+
+/// Restores what the last apply replaced, by the journal at `path`.
 ///
 /// # Errors
 /// Fails if there is nothing to undo, a request fails, or the journal cannot be read.
 pub fn undo(
     tool: &'static str,
     server: &mut impl ObjectServer,
-    journal: &JournalArgs,
-    out: &mut Out,
-) -> Result {
-    let path = journal.path(tool);
-    let Some(transaction) = Transaction::load(&path)?.filter(|last| !last.operations.is_empty()) else {
+    path: &Path,
+    on_changes: OnChanges,
+) -> Result<Undone> {
+    let Some(transaction) = Transaction::load(path)?.filter(|last| !last.operations.is_empty()) else {
         return Err(Error::invalid("undoing", format!("nothing to undo in {}", path.display())));
     };
 
     let target = server.target()?;
-    if let Some(recorded_identity) =
-        transaction.target.as_ref().filter(|recorded_identity| !recorded_identity.matches(&target))
+    if let Some(recorded) = &transaction.target
+        && !recorded.matches(&target)
     {
-        let reason = format!("the last apply changed {recorded_identity}, not {target}");
-        return refuse(&reason, "give undo the same connection options as apply", "other-target", out);
+        return Ok(Undone::OtherTarget(format!("the last apply changed {recorded}, not {target}")));
     }
-
     let applied_at = path.metadata().and_then(|file| file.modified());
     let applied_at = applied_at.context(format!("reading {}", path.display()))?;
 
@@ -41,40 +51,29 @@ pub fn undo(
         let live_object = server.read(name)?;
         match undo_action(server, operation, live_object.as_ref()) {
             UndoAction::AlreadyReverted => continue,
-            UndoAction::Conflict => {
-                let reason = format!("{name} was changed since by another program");
-                return refuse(&reason, "plan shows how it differs from the document", "changed-since", out);
-            }
+            UndoAction::Conflict => return Ok(Undone::ChangedSince(name.clone())),
             UndoAction::Write(object) => reverts.push(Operation::new(name, live_object.clone(), object)),
         }
 
-        if let (None, Some(live_object)) = (&transaction.target, &live_object)
+        if transaction.target.is_none()
+            && let Some(live_object) = &live_object
             && !server.is_original(name, live_object, applied_at)?
         {
             let reason =
                 format!("the journal names no target, and cannot prove that it wrote {name} on {target}");
-            return refuse(&reason, "give undo the same connection options as apply", "other-target", out);
+            return Ok(Undone::OtherTarget(reason));
         }
     }
 
-    let rejected_changes = execute_operations(&reverts, server, out)?;
-    let accepted_reverts = reverts
-        .iter()
-        .filter(|revert| rejected_changes.iter().all(|rejection| rejection.name != revert.name));
-    let ineffective_names = await_effect(accepted_reverts.collect(), server)?;
+    let rejected_changes = execute_operations(&reverts, server, on_changes)?;
+    let ineffective_names = await_effect(accepted(&reverts, &rejected_changes), server)?;
     if rejected_changes.is_empty() && ineffective_names.is_empty() {
-        remove_if_exists(&path)?;
+        remove_if_exists(path)?;
     }
 
-    out.emit_findings(
-        refusal_findings(tool, &rejected_changes).chain(ineffective_findings(tool, &ineffective_names)),
-    )
-}
-
-fn refuse(reason: &str, hint: &str, code: &str, out: &mut Out) -> Result {
-    cli::warn_with_hint(format!("undoing: {reason}"), hint);
-    StepReporter::new(out).failed("undo", code)?;
-    Ok(Answer::No)
+    let mut findings: Vec<_> = refusal_findings(tool, &rejected_changes).collect();
+    findings.extend(ineffective_findings(tool, &ineffective_names));
+    Ok(Undone::Reverted(findings))
 }
 
 enum UndoAction {

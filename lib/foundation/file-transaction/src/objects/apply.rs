@@ -4,18 +4,26 @@ use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::time::Duration;
 
-use cli::{Context, Out, Result};
+use fault::{Context, Result};
 use records::{Finding, Rule, Severity};
 
 use super::diff::{Diff, refusal_findings};
 use super::journal::{Operation, Transaction, suspended_path};
-use super::{DesiredObject, JournalArgs, ObjectServer, RefusedChange, ServerIdentity, is_in_sync};
+use super::{DesiredObject, ObjectServer, OnChanges, RefusedChange, ServerIdentity, is_in_sync};
 
 /// The delays before re-reading a write that is not visible yet: some servers are eventually consistent.
 const READ_BACK_DELAYS: [Duration; 2] = [Duration::from_millis(250), Duration::from_millis(1500)];
 
-/// Applies the document and prints each change. Writes nothing if nothing differs. A change that is
-/// refused or not in effect afterwards is a finding, and makes the answer no.
+/// The outcome of an apply.
+#[derive(Debug)]
+pub struct Applied {
+    /// The number of changes that are in effect.
+    pub fixed_count: usize,
+    /// The changes that were refused or are not in effect, and the differences that no write removes.
+    pub findings: Vec<Finding>,
+}
+
+/// Applies the document, with the journal at `path`. Writes nothing if nothing differs.
 ///
 /// # Errors
 /// Fails if a request fails or the journal cannot be written; the next apply resumes.
@@ -23,47 +31,48 @@ pub fn apply(
     tool: &'static str,
     server: &mut impl ObjectServer,
     desired: &[DesiredObject],
-    journal: &JournalArgs,
-    out: &mut Out,
-) -> Result {
+    path: &Path,
+    on_changes: OnChanges,
+) -> Result<Applied> {
     let Diff { operations, mut refused_changes } = Diff::compute(server, desired)?;
-    let path = journal.path(tool);
     let target = server.target()?;
-    let last_transaction = Transaction::load(&path)?;
-    let resumed_transaction = find_unfinished(last_transaction.as_ref(), &path, &target)?;
+    let last_transaction = Transaction::load(path)?;
+    let resumed_transaction = find_unfinished(last_transaction.as_ref(), path, &target)?;
+
     let mut ineffective_names = Vec::new();
     let mut fixed_count = 0;
-
     if !operations.is_empty() || resumed_transaction.is_some() {
-        suspend_other_transaction(last_transaction.as_ref(), &path, &target)?;
-        let suspended_journal = suspended_path(&path, &target);
+        suspend_other_transaction(last_transaction.as_ref(), path, &target)?;
+        let suspended_journal = suspended_path(path, &target);
         let mut transaction = Transaction::start(target, merge_operations(resumed_transaction, &operations));
-        transaction.store(&path)?;
+        transaction.store(path)?;
         remove_if_exists(&suspended_journal)?;
 
-        let rejected_changes = execute_operations(&operations, server, out)?;
-        let rejected_names: HashSet<_> =
-            rejected_changes.iter().map(|rejection| rejection.name.as_str()).collect();
-        let accepted_operations =
-            operations.iter().filter(|operation| !rejected_names.contains(operation.name.as_str()));
-        fixed_count = accepted_operations.clone().count();
-        ineffective_names = await_effect(accepted_operations.collect(), server)?;
+        let rejected_changes = execute_operations(&operations, server, on_changes)?;
+        let accepted_operations = accepted(&operations, &rejected_changes);
+        let accepted_count = accepted_operations.len();
+        ineffective_names = await_effect(accepted_operations, server)?;
+        fixed_count = accepted_count - ineffective_names.len();
         refused_changes.extend(rejected_changes);
 
         finish_transaction(&mut transaction, server)?;
         match last_transaction {
             // An apply that changed nothing must not take away the undo of the one before.
-            Some(last_transaction) if transaction.operations.is_empty() && last_transaction.is_finished => {
-                last_transaction.store(&path)?;
-            }
-            _ => transaction.store(&path)?,
+            Some(last) if transaction.operations.is_empty() && last.is_finished => last.store(path)?,
+            _ => transaction.store(path)?,
         }
     }
 
-    let findings =
-        refusal_findings(tool, &refused_changes).chain(ineffective_findings(tool, &ineffective_names));
-    let findings: Vec<_> = findings.chain(server.unresolved_findings(desired)?).collect();
-    crate::report_remaining(fixed_count - ineffective_names.len(), &findings, out)
+    let mut findings: Vec<_> = refusal_findings(tool, &refused_changes).collect();
+    findings.extend(ineffective_findings(tool, &ineffective_names));
+    findings.extend(server.unresolved_findings(desired)?);
+    Ok(Applied { fixed_count, findings })
+}
+
+/// Returns the operations that the server has not rejected.
+pub(super) fn accepted<'a>(operations: &'a [Operation], rejected: &[RefusedChange]) -> Vec<&'a Operation> {
+    let rejected_names: HashSet<_> = rejected.iter().map(|rejection| &rejection.name).collect();
+    operations.iter().filter(|operation| !rejected_names.contains(&operation.name)).collect()
 }
 
 /// Returns the transaction that a killed or failed apply left for this target.
@@ -110,11 +119,11 @@ fn merge_operations(resumed: Option<Transaction>, operations: &[Operation]) -> V
     merged_operations
 }
 
-/// Sends operations, prints those that the server accepts, and returns the others.
+/// Sends operations, reports those that the server accepts, and returns the others.
 pub(super) fn execute_operations(
     operations: &[Operation],
     server: &mut impl ObjectServer,
-    out: &mut Out,
+    on_changes: OnChanges,
 ) -> Result<Vec<RefusedChange>> {
     let mut all_rejected = Vec::new();
     for batch in operations.chunks(server.batch_size()) {
@@ -123,14 +132,10 @@ pub(super) fn execute_operations(
             .map(|operation| DesiredObject { name: operation.name.clone(), object: operation.after.clone() })
             .collect();
         let rejected_changes = server.apply_batch(&changes)?;
-        let accepted_operations = batch
-            .iter()
-            .filter(|operation| rejected_changes.iter().all(|rejection| rejection.name != operation.name));
-        for operation in accepted_operations {
-            out.emit(&operation.to_change_record())?;
-        }
 
-        out.flush()?;
+        let records: Vec<_> =
+            accepted(batch, &rejected_changes).into_iter().map(Operation::to_change_record).collect();
+        on_changes(&records)?;
         all_rejected.extend(rejected_changes);
     }
 

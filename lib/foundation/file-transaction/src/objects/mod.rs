@@ -1,5 +1,4 @@
-//! The `check`, `plan`, `apply` and `undo` subcommands for objects that a server stores by name: templates,
-//! dashboards, parameters.
+//! Checks, plans, applies and undoes objects that a server stores by name: templates, dashboards, parameters.
 //!
 //! A command implements [`ObjectServer`] for its server and lists the desired state as [`DesiredObject`]
 //! values. This module guarantees the rest:
@@ -12,20 +11,21 @@
 mod apply;
 mod diff;
 mod journal;
-#[cfg(test)]
-mod tests;
 mod undo;
 
 use std::time::SystemTime;
 
-use cli::Result;
-use records::Finding;
+use fault::Result;
+use records::{Change, Finding};
 use serde_json::Value;
 
-pub use apply::apply;
+pub use apply::{Applied, apply};
 pub use diff::{check, is_superset, plan};
-pub use journal::{JournalArgs, ServerIdentity};
-pub use undo::undo;
+pub use journal::ServerIdentity;
+pub use undo::{Undone, undo};
+
+/// The receiver of each batch of changes, as soon as it is known.
+pub type OnChanges<'a> = &'a mut dyn FnMut(&[Change]) -> Result<()>;
 
 /// A server that stores objects by name.
 pub trait ObjectServer {

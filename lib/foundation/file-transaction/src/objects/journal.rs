@@ -4,27 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use cli::{Context, Error, Result};
+use fault::{Context, Error, Result};
 use records::Change;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 const JOURNAL_VERSION: u32 = 1;
-
-/// The `--journal` option.
-#[derive(Clone, Debug, clap::Args)]
-pub struct JournalArgs {
-    /// Save the previous state in FILE, for undo [default: in /var/lib/bareplane/undo]
-    #[arg(id = "journal", long, value_name = "FILE")]
-    pub(super) file: Option<PathBuf>,
-}
-
-impl JournalArgs {
-    pub(super) fn path(&self, tool: &str) -> PathBuf {
-        let default_path = || Path::new("/var/lib/bareplane/undo").join(tool).join("objects.json");
-        self.file.clone().unwrap_or_else(default_path)
-    }
-}
 
 /// Identifies a server by named attributes, such as account and region. None of them may be a secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,8 +77,7 @@ impl Operation {
         let pretty_json = |value: &Option<Value>| value.as_ref().map(|value| format!("{value:#}"));
         let before = pretty_json(&self.before);
         let after = pretty_json(&self.after);
-        let change =
-            file_transaction::setting_change(&self.name, &self.name, before.as_deref(), after.as_deref());
+        let change = crate::setting_change(&self.name, &self.name, before.as_deref(), after.as_deref());
         Change { path: None, ..change }
     }
 }
