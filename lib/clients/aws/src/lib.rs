@@ -20,9 +20,11 @@
 //! assert_eq!(error.retry_reason(), Some("network"));
 //! ```
 //!
-//! [`s3`] is the client of object stores.
+//! [`ServiceClient`] adds retries to a service, [`change`] has the checks before an account is changed, and [`s3`] is
+//! the client of object stores.
 
 mod api;
+pub mod change;
 mod config;
 #[cfg(not(minimal_build))]
 mod connector;
@@ -37,6 +39,7 @@ mod query_protocol;
 mod response;
 pub mod s3;
 mod service;
+mod service_client;
 mod sign;
 mod source;
 
@@ -51,4 +54,5 @@ pub use msk::{msk_region, msk_token};
 pub use partition::Partition;
 pub use response::{parse_field, parse_optional_field, parse_response};
 pub use service::{Options, Service};
+pub use service_client::{ServiceClient, StsOptions};
 pub use sign::UnsignedRequest;

@@ -11,11 +11,8 @@
 //! # Ok(())
 //! # }
 //! ```
-//!
-//! [`change`] has what the commands that change an account share.
 
-pub mod change;
-mod client;
+mod account;
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -25,7 +22,13 @@ use cli::{Context, Duration, Error, Result};
 use http_client::Trust;
 use http_options::{ProxyArgs, TlsArgs};
 
-pub use client::{AccountArgs, ServiceClient};
+pub use account::{AccountArgs, AdoptArgs};
+pub use aws::ServiceClient;
+/// MOVED
+pub mod change {
+    pub use crate::AdoptArgs;
+    pub use aws::change::*;
+}
 
 /// The options for connecting to an AWS service. Whatever they omit is found as by the AWS CLI.
 #[derive(Clone, Debug, clap::Args)]

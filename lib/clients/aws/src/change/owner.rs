@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::ServiceClient;
-use aws::{ApiError, ErrorClass};
-use cli::{Context, Result};
-use plan_apply::RefusedChange;
+use crate::{ApiError, ErrorClass};
+use fault::{Context, Result};
+use file_transaction::objects::RefusedChange;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -31,14 +31,6 @@ const IAC_TOOLS: [&str; 8] = [
     "crossplane",
     "externalsecrets",
 ];
-
-/// The `--adopt` option.
-#[derive(Clone, Copy, Debug, clap::Args)]
-pub struct AdoptArgs {
-    /// Change resources even if their tags name another owner, such as a stack or Terraform
-    #[arg(long)]
-    pub adopt: bool,
-}
 
 /// An item of a tag list. EC2 spells its fields in lower case.
 #[derive(Debug, Deserialize)]
@@ -97,7 +89,7 @@ pub fn optional_tags<T>(response: std::result::Result<T, ApiError>, name: &str) 
     let context = format!("reading the tags of {name}");
     match response {
         Err(error) if matches!(error.class, ErrorClass::Auth | ErrorClass::Rejected) => {
-            cli::verbose(format!("{context}: {error}"));
+            fault::log::verbose(format!("{context}: {error}"));
             Ok(None)
         }
         response => response.map(Some).context(context),

@@ -3,24 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use aws::{Api, ApiError, ErrorClass, Options, Partition, Service};
-use cli::{Error, Result, RunContext};
 use process::{Retry, StopSignal};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::{AwsArgs, DefaultRegion};
-
-/// The options for an account's services in one region. Credentials and region are found as the AWS CLI finds
-/// them: in the environment, in ~/.aws, or from the role of a pod, container or instance.
-#[derive(Clone, Debug, clap::Args)]
-#[command(mut_arg("region", |arg| arg.help(
-    "AWS region [default: $AWS_REGION, ~/.aws/config, or that of the instance]"
-)))]
-pub struct AccountArgs {
-    #[command(flatten)]
-    aws: AwsArgs,
-}
+use crate::{ApiError, ErrorClass, Options, Partition, Service};
 
 type ApiResult<T> = std::result::Result<T, ApiError>;
 
@@ -32,32 +19,35 @@ const STS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A client for one AWS service. It retries transient errors, with exponential backoff or after the delay
 /// that the service requests, up to `--tries` attempts and until the deadline.
-#[derive(Debug)]
 pub struct ServiceClient {
-    account: AccountArgs,
     service: Service,
+    sts_options: StsOptions,
+    max_attempts: u32,
     stop: Arc<StopSignal>,
     deadline: Instant,
 }
 
-impl AccountArgs {
-    /// Creates a client for a service, with the deadline and stop signal of `ctx`.
-    ///
-    /// # Errors
-    /// Fails if no credentials or region are found, or a file cannot be read.
-    pub fn client(&self, api: Api, ctx: &RunContext) -> Result<ServiceClient> {
-        let service = Service::new(api, self.aws.options(api, DefaultRegion::Required)?)
-            .map_err(|reason| Error::invalid("reading arguments", reason))?;
-        Ok(ServiceClient {
-            account: self.clone(),
-            service,
-            stop: Arc::clone(&ctx.stop),
-            deadline: ctx.deadline,
-        })
+/// The source of the settings for STS, which are resolved only if the account is asked for.
+pub type StsOptions = Box<dyn Fn() -> Option<Options> + Send + Sync>;
+
+impl std::fmt::Debug for ServiceClient {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("ServiceClient").field("service", &self.service).finish_non_exhaustive()
     }
 }
 
 impl ServiceClient {
+    /// Creates a client that sends a request at most `max_attempts` times, and none after the deadline or a stop.
+    pub fn new(
+        service: Service,
+        sts_options: StsOptions,
+        max_attempts: u32,
+        stop: &Arc<StopSignal>,
+        deadline: Instant,
+    ) -> Self {
+        Self { service, sts_options, max_attempts, stop: Arc::clone(stop), deadline }
+    }
+
     /// Returns the region, endpoint and credentials in use.
     pub fn options(&self) -> &Options {
         self.service.options()
@@ -74,19 +64,19 @@ impl ServiceClient {
     /// Returns the ID of the credentials' account; `None` if STS does not respond, as in a VPC without an STS
     /// endpoint.
     pub fn account_id(&self) -> Option<String> {
-        let options = self.account.aws.options(aws::STS, DefaultRegion::Required).ok()?;
+        let options = (self.sts_options)()?;
         // Credentials for another server are not sent to AWS.
         if options.endpoint.is_none() && self.custom_endpoint().is_some() {
             return None;
         }
 
-        let sts = Service::new(aws::STS, options).ok()?.with_timeout(STS_TIMEOUT);
+        let sts = Service::new(crate::STS, options).ok()?.with_timeout(STS_TIMEOUT);
         let is_throttled = |error: &ApiError| error.class == ErrorClass::Throttled;
         let identity =
             self.request_retry().run_if(is_throttled, || sts.call("GetCallerIdentity", &Value::Null));
         let account =
-            identity.and_then(|identity| aws::parse_field("GetCallerIdentity", &identity, "Account"));
-        account.inspect_err(|error| cli::verbose(format!("asking STS for the account: {error}"))).ok()
+            identity.and_then(|identity| crate::parse_field("GetCallerIdentity", &identity, "Account"));
+        account.inspect_err(|error| fault::log::verbose(format!("asking STS for the account: {error}"))).ok()
     }
 
     /// Calls an idempotent operation, with retries. See [`Service::call`] for the request format.
@@ -99,7 +89,7 @@ impl ServiceClient {
 
     /// Like [`ServiceClient::call`], but returns one required field of the response.
     pub fn fetch<T: DeserializeOwned>(&mut self, operation: &str, body: &Value, field: &str) -> ApiResult<T> {
-        aws::parse_field(operation, &self.call(operation, body)?, field)
+        crate::parse_field(operation, &self.call(operation, body)?, field)
     }
 
     /// Calls an operation that is not idempotent. Retries only after throttling, when the service has done
@@ -128,8 +118,8 @@ impl ServiceClient {
 
         loop {
             let page = self.call(operation, &body)?;
-            items.append(&mut aws::parse_optional_field(operation, &page, list_field)?);
-            let next_token: String = aws::parse_optional_field(operation, &page, response_token)?;
+            items.append(&mut crate::parse_optional_field(operation, &page, list_field)?);
+            let next_token: String = crate::parse_optional_field(operation, &page, response_token)?;
             if next_token.is_empty() || body[request_token] == *next_token {
                 return Ok(items);
             }
@@ -148,7 +138,7 @@ impl ServiceClient {
     }
 
     fn request_retry(&self) -> Retry {
-        self.retry(RETRY_DELAYS.0, RETRY_DELAYS.1).max_attempts(self.account.aws.tries)
+        self.retry(RETRY_DELAYS.0, RETRY_DELAYS.1).max_attempts(self.max_attempts)
     }
 
     fn call_with_retries(

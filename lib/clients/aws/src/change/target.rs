@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use crate::ServiceClient;
-use plan_apply::ServerIdentity;
+use file_transaction::objects::ServerIdentity;
 use serde_json::Value;
 
 /// The time by which the clock of AWS may be ahead of the local one.
@@ -52,9 +52,9 @@ impl WriteTimes {
         let is_late = modified_at.duration_since(applied_at).is_ok_and(|gap| gap > MAX_CLOCK_SKEW);
         let is_early = earliest_write_at.duration_since(modified_at).is_ok_and(|gap| gap > MAX_WRITE_GAP);
         if is_late || is_early {
-            let modified_at = cli::rfc3339(modified_at);
-            let applied_at = cli::rfc3339(applied_at);
-            cli::warn_with_hint(
+            let modified_at = values::time::format_millis(modified_at);
+            let applied_at = values::time::format_millis(applied_at);
+            fault::log::warn_with_hint(
                 format!("{name} was last modified at {modified_at}, the journal at {applied_at}"),
                 format!(
                     "if account and region are right, correct the journal's time: touch -d {modified_at} FILE"

@@ -9,8 +9,6 @@ mod owner;
 mod schedule;
 mod target;
 
-pub use owner::{
-    AdoptArgs, Tag, Tags, foreign_owner, optional_tags, parse_tags, refuse_owned, ssm_tags, tag_map,
-};
+pub use owner::{Tag, Tags, foreign_owner, optional_tags, parse_tags, refuse_owned, ssm_tags, tag_map};
 pub use schedule::{Cron, parse_rate_minutes};
 pub use target::{WriteTimes, parse_epoch_time, server_identity};

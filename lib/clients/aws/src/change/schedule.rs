@@ -58,7 +58,7 @@ impl Cron {
 
     /// Whether all of the expression's years are over.
     pub fn has_ended(&self) -> bool {
-        let now = cli::rfc3339(std::time::SystemTime::now()).to_string();
+        let now = values::time::format_millis(std::time::SystemTime::now()).to_string();
         self.years.last().is_some_and(|last_year| *last_year.to_string() < now[..4])
     }
 }
