@@ -28,7 +28,6 @@
 
 mod answer;
 mod args;
-mod backoff;
 mod batch;
 mod batch_state;
 mod cache;
@@ -48,7 +47,6 @@ mod out;
 mod progress;
 mod reject_args;
 mod rejects;
-mod resumable_file;
 mod schema;
 mod short_help;
 mod state;
@@ -63,7 +61,6 @@ mod wrong_input;
 
 pub use answer::Answer;
 pub use args::{Duration, Format, Timestamp, parse_server_url, parse_url_option};
-pub use backoff::Backoff;
 pub use batch::{
     ACCEPT_GAPS_VARIABLE, BATCH_ID_VARIABLE, BatchId, accepts_gaps, check_gap, is_unattended, skips_change,
 };
@@ -76,6 +73,7 @@ pub use embed_schemas::schemas;
 pub use entry::{Tool, main, main_with};
 pub use fault::log::{info, verbose, warn, warn_once, warn_with_hint};
 pub use fault::{Context, Error, normalize_message};
+pub use files::ResumableFile;
 pub use files::secret::{
     read_required_secret, read_secret, read_secret_bytes, read_secret_text, read_shared_password,
 };
@@ -84,10 +82,10 @@ pub use input::{Input, Records};
 pub use message::{warn_finding, warn_missing_fields};
 pub use metrics::{MetricFamily, MetricsArgs, skip_metrics};
 pub use out::Out;
+pub use process::Backoff;
 pub use progress::Progress;
 pub use reject_args::RejectArgs;
 pub use rejects::RejectWriter;
-pub use resumable_file::ResumableFile;
 pub use state::{StateArgs, quarantine_state};
 pub use steps::StepReporter;
 pub use suggestion::{alternatives, mistyped, option_hint};

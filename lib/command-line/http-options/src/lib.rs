@@ -23,11 +23,10 @@ mod urls;
 
 use std::path::Path;
 use std::str::FromStr;
-use std::sync::Arc;
 
-use cli::{Context, Duration, Result, RunContext, read_secret};
+use cli::{Duration, Result, RunContext, read_secret};
 use fault::SecretRef;
-use http_client::{Client, Options, Token};
+use http_client::{Options, Token};
 
 pub use http_client::ApiClient;
 pub use http_client::{Request, percent_encode};

@@ -1,15 +1,13 @@
-//! Scrapes many targets concurrently; the failure of one does not affect the others.
+//! Prints the results of a round of scrapes, and turns them into an exit status.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use cli::{Answer, Error, Out, Result, RunContext};
 use fault::{FailureReason, FaultKind};
-use monitoring_records::{Metric, Scrape};
+use scraping::{Reading, Round, ScrapeResult, ScrapeTarget};
 
+use crate::MetricOutputArgs;
 use crate::page::PageCache;
-use crate::{MetricOutputArgs, Reading, ScrapeTarget};
 
 /// The settings that are common to all scrapes of a command.
 #[derive(Clone, Copy, Debug)]
@@ -27,12 +25,6 @@ pub struct ScrapeJob<'a> {
     /// Whether a next run can continue with the targets that this one has not started by its deadline. Otherwise
     /// the run lasts until all were asked.
     pub is_resumable: bool,
-}
-
-/// The data and the `scrape` record of one target.
-struct ScrapeResult {
-    reading: Reading,
-    scrape: Scrape,
 }
 
 /// The totals of one run.
@@ -68,51 +60,22 @@ impl ScrapeJob<'_> {
         let first_index = targets.iter().position(|target| Some(&target.name) == next_target.as_ref());
         targets.rotate_left(first_index.unwrap_or_default());
 
-        let next_index = AtomicUsize::new(0);
-        let first_postponed = AtomicUsize::new(usize::MAX);
-        let read_in_time = |index: usize, target: &ScrapeTarget| {
-            if ctx.stop.is_requested() {
-                return Reading::failed(FailureReason::unavailable("interrupted", ctx.stop.reason()));
-            }
-            let now = Instant::now();
-            if self.is_resumable && index >= self.jobs.into() && now >= ctx.deadline {
-                first_postponed.fetch_min(index, Ordering::Relaxed);
-                let reason = "not asked: other machines used up --timeout";
-                return Reading::failed(FailureReason::unavailable(Scrape::NOT_ASKED, reason));
-            }
-            read(target, &RunContext { deadline: now + timeout, ..ctx.clone() })
+        let round = Round {
+            source: self.source,
+            targets: &targets,
+            jobs: self.jobs.into(),
+            timeout,
+            last_start: if self.is_resumable { Some(ctx.deadline) } else { None },
+            stop: &ctx.stop,
         };
-
         let mut totals = Totals::default();
-        // The bound keeps the memory low if the output is slow.
-        let (sender, receiver) = mpsc::sync_channel(self.jobs.into());
-        std::thread::scope(|scope| {
-            for _ in 0..targets.len().min(self.jobs.into()) {
-                let sender = sender.clone();
-                let next_index = &next_index;
-                let targets = &targets;
-                let read_in_time = &read_in_time;
-
-                scope.spawn(move || {
-                    loop {
-                        let index = next_index.fetch_add(1, Ordering::Relaxed);
-                        let Some(target) = targets.get(index) else { break };
-                        if sender
-                            .send(scrape_one(self.source, target, || read_in_time(index, target)))
-                            .is_err()
-                        {
-                            break;
-                        }
-                    }
-                });
-            }
-
-            drop(sender);
-            receiver.into_iter().try_for_each(|result| {
-                totals.add(&result);
-                self.print(&result, page_cache, out)
-            })
-        })?;
+        let first_postponed = round.run(
+            |target, deadline| read(target, &RunContext { deadline, ..ctx.clone() }),
+            |result| {
+                totals.add(result);
+                self.print(result, page_cache, out)
+            },
+        )?;
 
         if !self.is_resumable && targets.len() > self.jobs.into() && Instant::now() > ctx.deadline {
             cli::warn_with_hint(
@@ -121,7 +84,7 @@ impl ScrapeJob<'_> {
             );
         }
 
-        *next_target = targets.get(first_postponed.into_inner()).map(|target| target.name.clone());
+        *next_target = first_postponed.map(|target| target.name.clone());
         if let Some(cache) = page_cache {
             self.output.write_page(cache, out)?;
         }
@@ -191,45 +154,6 @@ impl Totals {
         }
         Err(failure_to_error(&primary_failure.0, &primary_failure.1))
     }
-}
-
-fn scrape_one(source: &str, target: &ScrapeTarget, read: impl FnOnce() -> Reading) -> ScrapeResult {
-    let started_at = Instant::now();
-    let mut reading = read();
-    let now = cli::rfc3339(SystemTime::now()).to_string();
-    for metric in &mut reading.metrics {
-        metric.target.clone_from(&target.name);
-        if metric.time.is_empty() {
-            metric.time.clone_from(&now);
-        }
-    }
-
-    // These messages may quote the target, so normalize them.
-    let messages = reading.missed_items.iter_mut().map(|missed| &mut missed.why);
-    for message in messages.chain(reading.failure.iter_mut().map(|failure| &mut failure.message)) {
-        *message = cli::normalize_message(message);
-    }
-    for event in &mut reading.events {
-        event.target.clone_from(&target.name);
-    }
-
-    let sort_key = |metric: &Metric| (metric.labels.get("id").cloned(), metric.name.clone());
-    reading.metrics.sort_by_cached_key(sort_key);
-    let failure = reading.failure.as_ref();
-    let scrape = Scrape {
-        target: target.name.clone(),
-        source: source.to_owned(),
-        complete: failure.is_none() && reading.missed_items.is_empty(),
-        error: failure.map(|failure| failure.code.to_owned()),
-        why: failure.map(|failure| failure.message.clone()),
-        missed: std::mem::take(&mut reading.missed_items),
-        notes: std::mem::take(&mut reading.notes),
-        metrics: reading.metrics.len() as u64,
-        requests: reading.requests,
-        elapsed_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
-        time: now,
-    };
-    ScrapeResult { reading, scrape }
 }
 
 fn warn_failure(target: &str, failure: &FailureReason) {

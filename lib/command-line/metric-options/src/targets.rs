@@ -1,13 +1,12 @@
 //! Selects the targets to scrape.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::str::FromStr;
 
 use cli::{Error, Input, Result};
 use records::HostEntry;
+use scraping::ScrapeTarget;
+use scraping::logins::{self, TargetLogin};
 use serde_json::Value;
-
-use crate::{TargetLogin, logins};
 
 /// The options that name the targets to scrape.
 #[derive(Clone, Debug, clap::Args)]
@@ -27,36 +26,6 @@ pub struct ScrapeTargetArgs {
     /// Number of machines to read at the same time; each gets the whole --timeout
     #[arg(long, value_name = "N", default_value = "64", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub jobs: u16,
-}
-
-/// The name and address of a host or BMC to scrape.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ScrapeTarget {
-    /// The target's name in records.
-    pub name: String,
-    /// The address: a host, optionally with a port, or another form that the command accepts.
-    pub address: String,
-    /// The settings that apply to this target alone.
-    pub login: TargetLogin,
-}
-
-impl ScrapeTarget {
-    /// Creates a target without a login of its own.
-    pub fn new(name: &str, address: &str) -> Self {
-        Self { name: name.to_owned(), address: address.to_owned(), login: TargetLogin::default() }
-    }
-}
-
-impl FromStr for ScrapeTarget {
-    type Err = String;
-
-    fn from_str(text: &str) -> std::result::Result<Self, String> {
-        let (name, address) = text.split_once('=').unwrap_or((text, text));
-        if name.is_empty() || address.is_empty() || text.chars().any(|c| c.is_control() || c == ' ') {
-            return Err("use NAME=ADDRESS, or only the address".to_owned());
-        }
-        Ok(Self::new(name, address))
-    }
 }
 
 impl ScrapeTargetArgs {

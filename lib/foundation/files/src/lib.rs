@@ -22,6 +22,7 @@ mod atomic;
 mod atomic_file;
 mod lock;
 mod quarantine;
+mod resumable_file;
 mod root;
 pub mod secret;
 pub mod text;
@@ -31,6 +32,7 @@ pub use atomic::{Attributes, Durability, remove, replace, replace_link, replace_
 pub use atomic_file::AtomicFile;
 pub use lock::{EditLock, Lock};
 pub use quarantine::{expired_quarantine, quarantine};
+pub use resumable_file::ResumableFile;
 pub use root::{resolve_in_root, resolve_in_root_no_follow};
 pub use versioned::{MAX_STATE_BYTES, read_versioned, unsupported_version, write_state, write_state_json};
 

@@ -21,6 +21,7 @@
 //! ```
 
 mod backoff;
+mod batch_backoff;
 mod group;
 mod linger;
 mod process_set;
@@ -35,6 +36,7 @@ mod termination;
 mod writer;
 
 pub use backoff::backoff_delay;
+pub use batch_backoff::Backoff;
 pub use group::{spawn_detached, spawn_group};
 pub use linger::Linger;
 pub use process_set::{CapturedOutput, OutputSink, ProcessOutcome, ProcessSet, ProcessSpec};

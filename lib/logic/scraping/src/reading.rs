@@ -41,7 +41,7 @@ impl Reading {
 }
 
 /// Converts an error in the settings of one target, such as a missing password file, into its failure.
-pub fn login_failure(error: &cli::Error) -> FailureReason {
+pub fn login_failure(error: &fault::Error) -> FailureReason {
     let hint = error.hint_text().map(str::to_owned);
     FailureReason { hint, ..FailureReason::new("invalid", error.kind(), error.to_string()) }
 }

@@ -64,7 +64,7 @@ pub enum SnmpLogin {
 
 impl TargetLogin {
     /// Converts the settings of a host record's BMC.
-    pub(crate) fn from_bmc(bmc: &BmcEntry) -> Result<Self, String> {
+    pub fn from_bmc(bmc: &BmcEntry) -> Result<Self, String> {
         let password = bmc.password.as_deref().map(str::parse).transpose();
         let fingerprint = bmc.fingerprint.as_deref().map(str::parse::<Fingerprint>).transpose();
         let trust = match (fingerprint.map_err(|error| format!("bmc.fingerprint: {error}"))?, &bmc.ca_file) {
@@ -84,7 +84,8 @@ impl TargetLogin {
     }
 
     /// Fills the settings that are absent from `fallback`.
-    pub(crate) fn or(self, fallback: Self) -> Self {
+    #[must_use]
+    pub fn or(self, fallback: Self) -> Self {
         Self {
             user: self.user.or(fallback.user),
             password: self.password.or(fallback.password),
@@ -125,7 +126,7 @@ impl SecretFiles for TargetLogin {
 }
 
 /// Parses a `--logins` file into the settings by name or address.
-pub(crate) fn parse(text: &str) -> Result<BTreeMap<String, TargetLogin>, Vec<Problem>> {
+pub fn parse(text: &str) -> Result<BTreeMap<String, TargetLogin>, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
     let logins = Field::root(&tree, &problems).mapping().and_then(|mut keys| {

@@ -4,7 +4,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{BufWriter, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use crate::{Context, Error, Result};
+use fault::{Context, Error, Result};
 
 /// An append-only output file that is truncated to the checkpointed length when it is opened.
 #[derive(Debug)]

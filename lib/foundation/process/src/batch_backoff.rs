@@ -1,11 +1,11 @@
-//! [`process::Retry`] with the defaults and messages of commands that write batches.
+//! [`Retry`] with the defaults and messages of commands that write batches.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use process::{Retry, RetryEnd, StopSignal};
+use fault::{Error, Result};
 
-use crate::{Error, Result};
+use crate::{Retry, RetryEnd, StopSignal};
 
 /// The default number of retries without progress.
 const DEFAULT_MAX_RETRIES: u32 = 12;
