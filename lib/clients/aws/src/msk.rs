@@ -39,9 +39,9 @@ pub fn msk_token(
 /// Returns the region in the host name of a broker of Amazon MSK.
 pub fn msk_region(host: &str) -> Option<&str> {
     let labels: Vec<_> = host.split('.').collect();
-    labels.windows(3).find_map(|labels| {
-        let is_kafka = ["kafka", "kafka-serverless", "kafka-fips"].contains(&labels[0]);
-        (is_kafka && labels[2].starts_with("amazonaws")).then_some(labels[1])
+    labels.array_windows().find_map(|[service, region, domain]| {
+        let is_kafka = ["kafka", "kafka-serverless", "kafka-fips"].contains(service);
+        if is_kafka && domain.starts_with("amazonaws") { Some(*region) } else { None }
     })
 }
 

@@ -1,6 +1,5 @@
 //! Streams a request body from a blocking reader.
 
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, Read};
 use std::pin::{Pin, pin};
@@ -55,12 +54,12 @@ pub(crate) async fn send_chunk<C: Future + Unpin>(
 
 impl Body for ChannelBody {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         let chunk = ready!(self.chunks.poll_recv(context));
         Poll::Ready(chunk.map(|chunk| {
             self.remaining_bytes = self.remaining_bytes.saturating_sub(chunk.len() as u64);

@@ -1,6 +1,5 @@
 //! Reads documents, records and rows from a file or standard input.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Read};
@@ -171,9 +170,9 @@ fn read_limited(input: impl Read, limit_bytes: u64, context: &str) -> Result<Vec
 }
 
 impl FromStr for Input {
-    type Err = Infallible;
+    type Err = !;
 
-    fn from_str(text: &str) -> std::result::Result<Self, Infallible> {
+    fn from_str(text: &str) -> std::result::Result<Self, !> {
         Ok(if text == "-" { Self::Stdin } else { Self::File(text.into()) })
     }
 }

@@ -1,6 +1,5 @@
 //! Serves a page of metrics over HTTP, for `--listen`. [`spawn`] limits the number and the time of connections.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -71,9 +70,8 @@ async fn accept_all(listener: TcpListener, format: Format, render: Arc<Render>) 
         };
 
         let render = Arc::clone(&render);
-        let service = service_fn(move |request| {
-            std::future::ready(Ok::<_, Infallible>(respond(&request, format, &*render)))
-        });
+        let service =
+            service_fn(move |request| std::future::ready(Ok::<_, !>(respond(&request, format, &*render))));
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT).keep_alive(false);
         connections.spawn(timeout(CONNECTION_TIMEOUT, http.serve_connection(TokioIo::new(stream), service)));

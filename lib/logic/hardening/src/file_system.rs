@@ -77,7 +77,7 @@ pub fn machine_id_sha256(system: &impl Files) -> Option<String> {
 
 /// An in-memory file system of (path, text) pairs, without links.
 impl Files for [(&str, &str)] {
-    type Error = std::convert::Infallible;
+    type Error = !;
 
     fn read_text(&self, path: &str) -> Result<Option<String>, Self::Error> {
         Ok(self.iter().find(|(file, _)| *file == path).map(|(_, text)| (*text).to_owned()))

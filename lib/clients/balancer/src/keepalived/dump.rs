@@ -8,15 +8,12 @@
 //! - The directory is locked during the request, because two daemons that share it would overwrite each
 //!   other's dump.
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-
-use nix::errno::Errno;
-use nix::fcntl::{Flock, FlockArg};
 
 use crate::keepalived::{Daemon, Error, Instance, Result, instance};
 
@@ -133,15 +130,15 @@ fn owner_and_mtime(path: &Path) -> Option<(u32, (i64, i64))> {
 }
 
 /// Locks the directory against concurrent dump requests; `None` if the deadline passes first.
-fn lock(directory: &Path, deadline: Instant) -> Result<Option<Flock<File>>> {
-    let mut file = File::open(directory)?;
+fn lock(directory: &Path, deadline: Instant) -> Result<Option<File>> {
+    let file = File::open(directory)?;
     loop {
-        file = match Flock::lock(file, FlockArg::LockExclusiveNonblock) {
-            Ok(lock) => return Ok(Some(lock)),
-            Err((_, Errno::EWOULDBLOCK)) if Instant::now() >= deadline => return Ok(None),
-            Err((file, Errno::EWOULDBLOCK | Errno::EINTR)) => file,
-            Err((_, errno)) => return Err(std::io::Error::from(errno).into()),
-        };
+        match file.try_lock() {
+            Ok(()) => return Ok(Some(file)),
+            Err(TryLockError::WouldBlock) if Instant::now() >= deadline => return Ok(None),
+            Err(TryLockError::WouldBlock) => {}
+            Err(TryLockError::Error(error)) => return Err(error.into()),
+        }
         sleep(POLL_INTERVAL);
     }
 }

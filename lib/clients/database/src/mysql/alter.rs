@@ -145,8 +145,8 @@ impl Clause<'_> {
     /// Returns the `FIRST` or `AFTER` that ends a column definition. Partition options follow without a comma.
     fn placement(&self) -> Option<Placement> {
         let is_partitioning =
-            |pair: &[Token]| pair[0].is_keyword("PARTITION") || pair[1].is_keyword("PARTITIONING");
-        match &self.0[..self.0.windows(2).position(is_partitioning).unwrap_or(self.0.len())] {
+            |[first, second]: &[Token; 2]| first.is_keyword("PARTITION") || second.is_keyword("PARTITIONING");
+        match &self.0[..self.0.array_windows().position(is_partitioning).unwrap_or(self.0.len())] {
             [.., after, name] if after.is_keyword("AFTER") => Some(Placement::After(name.name()?.to_owned())),
             [.., first] if first.is_keyword("FIRST") => Some(Placement::First),
             _ => None,

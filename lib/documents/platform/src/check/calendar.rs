@@ -73,7 +73,7 @@ fn longest_gap_in_hours(field: &str) -> u64 {
 
     hours.sort_unstable();
     hours.extend(hours.first().map(|first| first + 24));
-    hours.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(24)
+    hours.array_windows().map(|[earlier, later]| later - earlier).max().unwrap_or(24)
 }
 
 fn longest_gap_in_days(date: &str) -> u64 {

@@ -123,8 +123,11 @@ fn draw_time_bars(frame: &mut Frame, groups: &[BarGroup], names: &[&str], y_scal
     let times: Vec<_> = groups.iter().filter_map(|group| group.category.axis_value()).collect();
     let min = times.first().copied().unwrap_or_default();
     let max = times.last().copied().unwrap_or_default();
-    let shortest_interval =
-        times.windows(2).map(|pair| pair[1] - pair[0]).filter(|gap| *gap > 0.0).fold(f64::MAX, f64::min);
+    let shortest_interval = times
+        .array_windows()
+        .map(|[earlier, later]| later - earlier)
+        .filter(|gap| *gap > 0.0)
+        .fold(f64::MAX, f64::min);
     let interval = if shortest_interval >= f64::MAX { 3.6e9 } else { shortest_interval };
     let x_scale =
         Scale { min: min - interval / 2.0, max: max + interval / 2.0, start: frame.left, end: frame.right };

@@ -161,9 +161,13 @@ fn axis_categories(mut values: Vec<&Value>, kind: ColumnKind) -> Vec<Value> {
         })
         .collect();
 
-    let interval = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).min().unwrap_or_default();
-    let is_regular =
-        interval > 0 && times.windows(2).all(|pair| pair[1].saturating_sub(pair[0]) % interval == 0);
+    let interval = times
+        .array_windows()
+        .map(|[earlier, later]| later.saturating_sub(*earlier))
+        .min()
+        .unwrap_or_default();
+    let is_regular = interval > 0
+        && times.array_windows().all(|[earlier, later]| later.saturating_sub(*earlier) % interval == 0);
 
     match (times.first(), times.last()) {
         (Some(first), Some(last)) if is_regular && times.len() == values.len() => {
