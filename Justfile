@@ -235,7 +235,7 @@ ci-image *args:
 release *args:
     #!/usr/bin/env bash
     set -euo pipefail
-    tests/e2e/run --release --verdict || { echo "release: this commit is not qualified; see CONTRIBUTING.md" >&2 && exit 1; }
+    tests/e2e/run --release --verdict || { echo "release: this commit is not qualified; see docs/development/releases.md" >&2 && exit 1; }
     tests/advisories
     # Without root some tests cannot run, and are named.
     scripts/test --days-ahead 1827

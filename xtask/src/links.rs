@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::Result;
 
-const MARKDOWN_DIRECTORIES: [&str; 3] = ["", "docs", "docs/commands"];
+const MARKDOWN_DIRECTORIES: [&str; 4] = ["", "docs", "docs/commands", "docs/development"];
 
 /// Returns a message for each broken link.
 pub(crate) fn find_broken(root: &Path) -> Result<Vec<String>> {
