@@ -4,13 +4,19 @@
 //! (RFC 7515 appendix F, HS256) of that kubeconfig for each bootstrap token that may sign. A client that has
 //! the token's secret can therefore verify the kubeconfig.
 
+use std::collections::BTreeMap;
 use std::time::Instant;
 
 use data_encoding::{BASE64, BASE64URL_NOPAD};
 use ring::hmac;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::Token;
+
+/// API path of the `ConfigMap`, which is readable without authentication.
+const CLUSTER_INFO_PATH: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
+const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 
 /// The reason why a cluster-info failed verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,38 +51,60 @@ pub struct ClusterInfo {
     pub ca_pin: String,
 }
 
+#[derive(Deserialize)]
+struct ConfigMap {
+    data: ConfigMapData,
+}
+
+#[derive(Deserialize)]
+struct ConfigMapData {
+    kubeconfig: String,
+    /// The signatures, each under the key `jws-kubeconfig-TOKEN_ID`.
+    #[serde(flatten)]
+    signatures: BTreeMap<String, String>,
+}
+
+/// The header of a JWS.
+#[derive(Deserialize)]
+struct JoseHeader {
+    #[serde(rename = "alg")]
+    algorithm: String,
+    #[serde(rename = "kid")]
+    key_id: String,
+}
+
 /// Verifies a cluster-info (the `ConfigMap` as JSON) against a token and, if given, a CA pin.
 ///
 /// # Errors
 /// Fails if the input is malformed, the signature is missing or invalid, or the CA does not match.
 pub fn verify(config_map: &str, token: &Token, pin: Option<&str>) -> Result<ClusterInfo, VerifyError> {
-    let malformed = |reason: &str| VerifyError::Malformed(reason.to_owned());
-    let config_map_json: Value = serde_json::from_str(config_map).map_err(|_| malformed("no JSON"))?;
-    let config_map_data = &config_map_json["data"];
-    let kubeconfig = config_map_data["kubeconfig"].as_str().ok_or_else(|| malformed("no data.kubeconfig"))?;
-    let signature_key = format!("jws-kubeconfig-{}", token.id());
-    let signature = config_map_data[&signature_key]
-        .as_str()
-        .ok_or_else(|| VerifyError::Unsigned(token.id().to_owned()))?;
-    if !has_valid_signature(kubeconfig, signature, token) {
+    let ConfigMapData { kubeconfig, signatures } = parse_config_map(config_map)?.data;
+    let Some(signature) = signatures.get(&format!("jws-kubeconfig-{}", token.id())) else {
+        return Err(VerifyError::Unsigned(token.id().to_owned()));
+    };
+    if !has_valid_signature(&kubeconfig, signature, token) {
         return Err(VerifyError::BadSignature(token.id().to_owned()));
     }
 
-    let cluster_info = parse_kubeconfig(kubeconfig).map_err(|reason| malformed(&reason))?;
-    // There are two CAs during a rotation, and kubeadm accepts the pin of either.
-    let authorities = pki::x509::parse_certificates(&cluster_info.ca).unwrap_or_default();
-
-    match pin.filter(|pinned| authorities.iter().all(|ca| ca.public_key_pin() != *pinned)) {
-        Some(pinned) => {
-            Err(VerifyError::CaMismatch { found: cluster_info.ca_pin, pinned: pinned.to_owned() })
-        }
-        None => Ok(cluster_info),
+    let cluster_info = parse_kubeconfig(&kubeconfig).map_err(VerifyError::Malformed)?;
+    if let Some(pin) = pin
+        && !has_pinned_ca(&cluster_info.ca, pin)
+    {
+        return Err(VerifyError::CaMismatch { found: cluster_info.ca_pin, pinned: pin.to_owned() });
     }
+    Ok(cluster_info)
 }
 
-/// API path of the `ConfigMap`, which is readable without authentication.
-const CLUSTER_INFO_PATH: &str = "/api/v1/namespaces/kube-public/configmaps/cluster-info";
-const MAX_RESPONSE_BYTES: u64 = 1 << 20;
+fn parse_config_map(text: &str) -> Result<ConfigMap, VerifyError> {
+    let json: Value = serde_json::from_str(text).map_err(|_| VerifyError::Malformed("no JSON".into()))?;
+    serde_json::from_value(json).map_err(|_| VerifyError::Malformed("no data.kubeconfig".into()))
+}
+
+/// Returns whether one of the CAs in `pem` has this pin. There are two during a rotation, and kubeadm accepts either.
+fn has_pinned_ca(pem: &[u8], pin: &str) -> bool {
+    let authorities = pki::x509::parse_certificates(pem).unwrap_or_default();
+    authorities.iter().any(|ca| ca.public_key_pin() == pin)
+}
 
 /// Fetches the cluster-info from an API server (HOST:PORT) without verifying its TLS certificate. The caller
 /// must pass the result to [`verify`].
@@ -84,55 +112,56 @@ const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 /// # Errors
 /// Fails if there is no successful response by the deadline.
 pub fn fetch(endpoint: &str, deadline: Instant) -> http_client::Result<String> {
-    let client = http_client::Client::new(&http_client::Options {
-        trust: http_client::Trust::Insecure,
-        ..http_client::Options::default()
-    })?;
-    let response =
-        client.get(&format!("https://{endpoint}{CLUSTER_INFO_PATH}"), deadline)?.error_for_status()?;
-    Ok(String::from_utf8_lossy(&response.bytes(MAX_RESPONSE_BYTES)?).into_owned())
+    let options =
+        http_client::Options { trust: http_client::Trust::Insecure, ..http_client::Options::default() };
+    let client = http_client::Client::new(&options)?;
+
+    let url = format!("https://{endpoint}{CLUSTER_INFO_PATH}");
+    let response = client.get(&url, deadline)?.error_for_status()?;
+    let body = response.bytes(MAX_RESPONSE_BYTES)?;
+    Ok(String::from_utf8_lossy(&body).into_owned())
 }
 
 /// Returns whether the detached JWS `header..signature` is the token's signature of `text`.
 fn has_valid_signature(text: &str, jws: &str, token: &Token) -> bool {
-    let mut parts = jws.split('.');
-    let (Some(header), Some(""), Some(signature), None) =
-        (parts.next(), parts.next(), parts.next(), parts.next())
-    else {
-        return false;
-    };
+    let parts: Vec<&str> = jws.split('.').collect();
+    let [encoded_header, "", encoded_signature] = parts[..] else { return false };
 
-    let jose_header = BASE64URL_NOPAD.decode(header.as_bytes()).ok();
-    let jose_header: Option<Value> =
-        jose_header.and_then(|jose_header| serde_json::from_slice(&jose_header).ok());
-
+    let Some(header) = parse_jose_header(encoded_header) else { return false };
     // Reject every other algorithm, including `none`.
-    if !jose_header
-        .is_some_and(|jose_header| jose_header["alg"] == "HS256" && jose_header["kid"] == token.id())
-    {
+    if header.algorithm != "HS256" || header.key_id != token.id() {
         return false;
     }
 
-    let Ok(signature) = BASE64URL_NOPAD.decode(signature.as_bytes()) else { return false };
-    let signing_input = format!("{header}.{}", BASE64URL_NOPAD.encode(text.as_bytes()));
+    let Ok(signature) = BASE64URL_NOPAD.decode(encoded_signature.as_bytes()) else { return false };
+    let signing_input = format!("{encoded_header}.{}", BASE64URL_NOPAD.encode(text.as_bytes()));
     let hmac_key = hmac::Key::new(hmac::HMAC_SHA256, token.secret().as_bytes());
     hmac::verify(&hmac_key, signing_input.as_bytes(), &signature).is_ok()
 }
 
+fn parse_jose_header(encoded: &str) -> Option<JoseHeader> {
+    let json = BASE64URL_NOPAD.decode(encoded.as_bytes()).ok()?;
+    serde_json::from_slice(&json).ok()
+}
+
 /// Parses a kubeconfig as kubeadm writes it, with exactly one `server` and one CA entry.
 fn parse_kubeconfig(kubeconfig: &str) -> Result<ClusterInfo, String> {
-    let single_field = |name: &str| {
-        let line = kubeconfig.lines().map(|line| line.trim().trim_start_matches("- "));
-        let mut lines = line.filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
-        match (lines.next(), lines.next()) {
-            (Some(single_field), None) => Ok(single_field.trim().trim_matches('"').to_owned()),
-            _ => Err(format!("its kubeconfig has not exactly one {name}")),
-        }
-    };
-    let ca = single_field("certificate-authority-data")?;
-    let ca = BASE64.decode(ca.as_bytes()).map_err(|_| "its CA is not base64".to_owned())?;
+    let encoded_ca = single_field(kubeconfig, "certificate-authority-data")?;
+    let ca = BASE64.decode(encoded_ca.as_bytes()).map_err(|_| "its CA is not base64".to_owned())?;
     let ca_pin = crate::ca_pin(&ca).map_err(|error| error.to_string())?;
-    Ok(ClusterInfo { server: single_field("server")?, ca, ca_pin })
+    let server = single_field(kubeconfig, "server")?;
+    Ok(ClusterInfo { server, ca, ca_pin })
+}
+
+/// Returns the value of a field that must occur exactly once in a kubeconfig.
+fn single_field(kubeconfig: &str, name: &str) -> Result<String, String> {
+    let values: Vec<&str> = kubeconfig
+        .lines()
+        .map(|line| line.trim().trim_start_matches("- "))
+        .filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
+        .collect();
+    let [value] = values[..] else { return Err(format!("its kubeconfig has not exactly one {name}")) };
+    Ok(value.trim().trim_matches('"').to_owned())
 }
 
 #[cfg(test)]

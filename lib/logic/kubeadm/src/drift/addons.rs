@@ -1,7 +1,9 @@
 //! Finds the edits of kube-proxy and `CoreDNS` that `kubeadm upgrade` would overwrite.
 
-use serde_json::Value;
+use serde::Deserialize;
+use serde_json::{Value, json};
 
+use super::Settings;
 use super::fields::{Edit, edited_fields, object_fields, stock_fields, without_tag};
 use super::settings::env_setting;
 use super::upgrade::Rewrite;
@@ -11,6 +13,18 @@ const IMAGE: &str = "container.image";
 /// from `kubernetes` and `forward`, whose arguments it ignores.
 const DEFAULT_COREFILE_LINES: &str = ".:53 {|errors|health {|lameduck 5s|ready|pods insecure|ttl 30|prometheus :9153|\
     fallthrough in-addr.arpa ip6.arpa|max_concurrent 1000|cache 30|loop|reload|loadbalance|}";
+
+/// The `ConfigMap` of `CoreDNS`.
+#[derive(Deserialize)]
+struct CoreDnsConfigMap {
+    data: CoreDnsData,
+}
+
+#[derive(Deserialize)]
+struct CoreDnsData {
+    #[serde(rename = "Corefile")]
+    corefile: String,
+}
 
 /// An add-on that kubeadm installs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,40 +67,24 @@ impl Addon {
     /// Returns the edits of one of the add-on's objects. `rendered` is that object as kubeadm would create it.
     pub fn edits(self, kind: &str, object: &Value, rendered: Option<&Value>, rewrite: &Rewrite) -> Vec<Edit> {
         if self == Self::CoreDns && kind == "ConfigMap" {
-            return corefile_edit(object["data"]["Corefile"].as_str().unwrap_or_default())
-                .into_iter()
-                .collect();
+            // Without a Corefile, there is no edit to lose.
+            let Ok(config_map) = CoreDnsConfigMap::deserialize(object) else { return Vec::new() };
+            return corefile_edit(&config_map.data.corefile).into_iter().collect();
         }
 
-        let fields = |object| {
-            let mut fields = object_fields(object, self.name());
-            fields.entry(IMAGE.into()).and_modify(|image| *image = without_tag(image));
-            // The API server adds the group of users and groups.
-            fields.retain(|name, _| !name.ends_with("].apiGroup"));
-            for value in fields.values_mut() {
-                value.truncate(value.trim_end().len());
-            }
-            fields
-        };
+        let current = self.comparable_fields(object);
+        let rendered = rendered.map(|object| self.comparable_fields(object));
 
-        let current = fields(object);
-        let rendered = rendered.map(fields);
         let is_workload = matches!(kind, "DaemonSet" | "Deployment");
         let mut stock = stock_fields(&[kind, if is_workload { "workload" } else { "" }]);
-        let repository = [&rewrite.cluster[self.section()], rewrite.cluster]
-            .iter()
-            .find_map(|section| section["imageRepository"].as_str());
-        let is_configured = |image: &&String| {
-            rendered.is_none() && !image.contains('@') && image.starts_with(repository.unwrap_or_default())
-        };
-        stock.extend(current.get(IMAGE).filter(is_configured).map(|image| (IMAGE.into(), image.clone())));
-
+        if rendered.is_none()
+            && let Some(image) = current.get(IMAGE)
+            && self.is_configured_image(image, rewrite.cluster)
+        {
+            stock.insert(IMAGE.into(), image.clone());
+        }
         if self == Self::KubeProxy {
-            for (name, value) in &rewrite.proxy_variables {
-                let digest = env_setting(&serde_json::json!({"value": value})).1;
-                stock.insert(format!("container.env[{name}].name"), name.clone());
-                stock.insert(format!("container.env[{name}].value"), digest);
-            }
+            add_proxy_variables(&mut stock, rewrite);
         }
 
         let mut edits = edited_fields(&current, rendered.as_ref(), &stock, rewrite.is_same_version);
@@ -98,21 +96,58 @@ impl Addon {
         }
         edits
     }
+
+    /// Returns an object's fields without what differs between a stored and a rendered object even if it is unedited.
+    fn comparable_fields(self, object: &Value) -> Settings {
+        let mut fields = object_fields(object, self.name());
+        if let Some(image) = fields.get_mut(IMAGE) {
+            *image = without_tag(image);
+        }
+        // The API server adds the group of users and groups.
+        fields.retain(|name, _| !name.ends_with("].apiGroup"));
+        for value in fields.values_mut() {
+            value.truncate(value.trim_end().len());
+        }
+        fields
+    }
+
+    /// Returns whether an image has no digest, and is in the repository of the `ClusterConfiguration`.
+    fn is_configured_image(self, image: &str, cluster: &Value) -> bool {
+        let own_repository = cluster[self.section()]["imageRepository"].as_str();
+        let repository = own_repository.or(cluster["imageRepository"].as_str()).unwrap_or_default();
+        !image.contains('@') && image.starts_with(repository)
+    }
+}
+
+/// Adds the fields of the proxy variables, which kubeadm passes on from its own environment to kube-proxy.
+fn add_proxy_variables(stock: &mut Settings, rewrite: &Rewrite) {
+    for (name, value) in &rewrite.proxy_variables {
+        let (_, digest) = env_setting(&json!({"value": value}));
+        stock.insert(format!("container.env[{name}].name"), name.clone());
+        stock.insert(format!("container.env[{name}].value"), digest);
+    }
 }
 
 /// kubeadm keeps an edited Corefile, unless the only edit is another upstream server.
 fn corefile_edit(corefile: &str) -> Option<Edit> {
     let mut upstream = None;
     for line in corefile.lines().filter_map(|line| line.split('#').next()) {
-        match line.split_whitespace().collect::<Vec<_>>().as_slice() {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        match words[..] {
             [] | ["kubernetes", ..] => {}
-            ["forward", ".", server] | ["forward", ".", server, "{"] => upstream = Some(*server),
-            words if DEFAULT_COREFILE_LINES.split('|').any(|default| default == words.join(" ")) => {}
-            _ => return None,
+            ["forward", ".", server] | ["forward", ".", server, "{"] => upstream = Some(server),
+            _ => {
+                let line = words.join(" ");
+                if !DEFAULT_COREFILE_LINES.split('|').any(|default| default == line) {
+                    return None;
+                }
+            }
         }
     }
 
-    upstream
-        .filter(|server| *server != "/etc/resolv.conf")
-        .map(|server| Edit::new("Corefile forward", Some(server)))
+    let upstream = upstream?;
+    if upstream == "/etc/resolv.conf" {
+        return None;
+    }
+    Some(Edit::new("Corefile forward", Some(upstream)))
 }
