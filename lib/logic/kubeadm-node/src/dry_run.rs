@@ -7,12 +7,11 @@ use std::time::Duration;
 
 use fault::{Context, Error};
 use kubeadm::RunError;
+use records::host_files::RUN_DIR;
 use serde_json::Value;
 
 use crate::Node;
 
-/// The parent of the scratch directory. A plan writes nothing outside /run.
-const SCRATCH_PARENT: &str = "/run/bareplane";
 const PHASE_TIMEOUT: Duration = Duration::from_mins(2);
 const PULL_TIMEOUT: Duration = Duration::from_mins(15);
 
@@ -30,7 +29,8 @@ impl<'a> DryRun<'a> {
     pub fn new(node: &'a Node, program: &Path) -> fault::Result<Self> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        let directory = format!("{SCRATCH_PARENT}/kubeadm-{}-{number}", std::process::id());
+        // A plan writes nothing outside /run.
+        let directory = format!("{RUN_DIR}/kubeadm-{}-{number}", std::process::id());
         // A killed process may have had the same ID.
         let _ = fs::remove_dir_all(node.root.path(&directory));
         node.create_private_dir(&directory)?;

@@ -7,12 +7,11 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use files::Attributes;
+use records::host_files::KUBEADM_DIR;
 
 use crate::static_pod::StaticPod;
 use crate::{Error, Result, RunError};
 
-/// Directory of the marker files of unfinished runs.
-const MARKER_DIR: &str = "var/lib/bareplane/kubeadm";
 pub(crate) const MANIFESTS_DIR: &str = "/etc/kubernetes/manifests";
 /// The kubelet's kubeconfig.
 pub const KUBELET_CONF: &str = "/etc/kubernetes/kubelet.conf";
@@ -190,7 +189,7 @@ impl NodeRoot {
     /// # Errors
     /// Fails if the marker cannot be removed.
     pub fn finish_run(&self, operation: Operation) -> Result<()> {
-        Ok(files::remove(&self.root.join(marker_path(operation)))?)
+        Ok(files::remove(&self.path(&marker_path(operation)))?)
     }
 
     /// Removes the marker if the failed run changed nothing and `stage` shows no earlier unfinished run. The
@@ -277,7 +276,7 @@ pub(crate) fn image_repository_and_tag(image: &str) -> Option<(&str, &str)> {
 }
 
 fn marker_path(operation: Operation) -> String {
-    format!("{MARKER_DIR}/{}", operation.name())
+    format!("{KUBEADM_DIR}/{}", operation.name())
 }
 
 fn io_error(path: &Path, source: std::io::Error) -> Error {

@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use process::RunOptions;
+use records::host_files::RUN_DIR;
 use serde_json::Value;
 
 use super::observed::read_static_pod;
@@ -48,7 +49,7 @@ impl DesiredSettings {
         };
 
         // A plan writes nothing outside /run/bareplane.
-        let scratch = format!("/run/bareplane/kubeadm-{}-defaults", std::process::id());
+        let scratch = format!("{RUN_DIR}/kubeadm-{}-defaults", std::process::id());
         fs::create_dir_all(&scratch).ok()?;
         let mut command = Command::new("kubeadm");
         command.args(["init", "phase"]).args(phase).args(["--dry-run", "--config=/dev/stdin"]);
