@@ -6,6 +6,7 @@ use cli::{Context, StepReporter};
 use kubeadm::{Addon, DesiredSettings, Difference, NodeChecker, Source};
 use kubeadm_node::{CLUSTER_SCOPE, local_client};
 use kubernetes::Client;
+use records::host_files::JOIN_CREDENTIALS;
 use records::{Action, Change, Finding, Status};
 use serde_json::{Value, json};
 
@@ -44,6 +45,15 @@ fn compare<'a>(node: &'a Request, desired: &DesiredSettings) -> cli::Result<(Nod
         finding.check == "api" || differences.keys().any(|source| source.check_name() == finding.check)
     });
     Ok((checker, differences))
+}
+
+/// Returns the findings with which [`compare`] reports these differences.
+fn findings_about(node: &Request, differences: &[(Source, &Difference)]) -> Vec<Finding> {
+    let mut checker = node.checker();
+    for &(source, difference) in differences {
+        checker.report_difference(source, difference.clone());
+    }
+    checker.findings
 }
 
 fn lost_by_upload(node: &Request, desired: &DesiredSettings) -> cli::Result<Vec<Difference>> {
@@ -127,16 +137,12 @@ impl ClusterPlan {
             resolved.extend(labels.map(|difference| (Source::Node, difference)));
         }
 
-        (plan.resolved_findings, checker.findings) = checker.findings.into_iter().partition(|finding| {
-            let is_about =
-                |name: &str| finding.why.strip_prefix(name).is_some_and(|rest| rest.starts_with(' '));
-            resolved.iter().any(|(source, difference)| {
-                source.check_name() == finding.check && is_about(&difference.name)
-            })
-        });
+        let resolved_findings = findings_about(node, &resolved);
+        plan.resolved_findings =
+            checker.findings.extract_if(.., |finding| resolved_findings.contains(finding)).collect();
 
         if !node.is_forced {
-            for source in replaced.into_iter() {
+            for source in replaced {
                 let manual = differences[&source].iter().filter(|difference| plan::is_manual(difference));
                 for difference in manual {
                     plan::refuse_loss(&mut checker, source, difference);
@@ -222,7 +228,7 @@ impl ClusterPlan {
 
         if let Some(kubeconfig) = &self.cluster_info {
             // The stored join credentials name the former address.
-            node.remove("/var/lib/bareplane/kubeadm/credentials.json")?;
+            node.remove(JOIN_CREDENTIALS)?;
             patch_all(
                 &client,
                 &[(endpoint::CLUSTER_INFO.into(), json!({"data": {"kubeconfig": kubeconfig}}))],
@@ -243,7 +249,7 @@ impl ClusterPlan {
         }
 
         Journal::remove(&node.root, Scope::Cluster)?;
-        for change in self.changes.iter() {
+        for change in &self.changes {
             steps.out.emit(change)?;
         }
         if self.needs_upload {

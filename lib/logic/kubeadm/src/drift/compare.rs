@@ -245,7 +245,8 @@ impl NodeChecker<'_> {
         }
     }
 
-    fn report_difference(
+    /// Adds the finding that reports a difference.
+    pub fn report_difference(
         &mut self,
         source: Source,
         Difference { name, current_value, expected_value, is_certain, is_manual }: Difference,
