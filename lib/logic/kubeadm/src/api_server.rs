@@ -43,7 +43,7 @@ pub(crate) fn flags(cluster: &Cluster) -> Vec<(&str, String)> {
         flags.push(("kubelet-certificate-authority", format!("{PKI_DIR}/ca.crt")));
     }
 
-    flags.extend(crate::document::flag_list(&cluster.api_server.flags));
+    flags.extend(crate::api_version::flag_list(&cluster.api_server.flags));
     flags
 }
 

@@ -6,8 +6,12 @@ use std::net::{Ipv6Addr, SocketAddr};
 use platform::{Failover, Host, Platform, Role, Swap};
 use serde_json::{Value, json};
 
-use crate::document::{self, ApiVersion, authority, flag_list, json_object, node_address, to_yaml_documents};
+use crate::address::{authority, node_address, primary_family};
+use crate::api_version::{ApiVersion, flag_list};
 use crate::error::invalid;
+use crate::json_object::json_object;
+use crate::registration::node_registration;
+use crate::yaml_writer::to_yaml_documents;
 use crate::{CertificateKey, ExtraConfig, Result, Token, api_server, failover};
 
 /// Options of `kubeadm init` that are not in the platform document.
@@ -191,7 +195,7 @@ fn init_configuration(platform: &Platform, host: &Host, options: &InitOptions) -
         ),
         (
             "nodeRegistration",
-            Some(document::node_registration(platform, host, &options.cri_socket, options.api_version)?),
+            Some(node_registration(platform, host, &options.cri_socket, options.api_version)?),
         ),
         ("patches", options.patches.as_ref().map(|directory| json!({"directory": directory}))),
         ("skipPhases", (!skip_phases.is_empty()).then(|| json!(skip_phases))),
@@ -283,7 +287,7 @@ pub fn control_plane_endpoint(platform: &Platform, options: &InitOptions) -> Res
         return Ok(authority(host, port));
     }
 
-    let vip = platform.vip(document::primary_family(platform)).map(|vip| vip.to_string());
+    let vip = platform.vip(primary_family(platform)).map(|vip| vip.to_string());
     let extra = options.extra_configs.iter().find_map(ExtraConfig::endpoint);
     if vip.is_none()
         && options.endpoint.is_none()

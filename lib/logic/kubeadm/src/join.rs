@@ -3,8 +3,12 @@
 use platform::{Host, Platform, Role};
 use serde_json::json;
 
-use crate::document::{self, ApiVersion, json_object, node_address, to_yaml_documents};
+use crate::address::node_address;
+use crate::api_version::ApiVersion;
 use crate::error::invalid;
+use crate::json_object::json_object;
+use crate::registration::node_registration;
+use crate::yaml_writer::to_yaml_documents;
 use crate::{Credentials, Result, credentials};
 
 /// Options of `kubeadm join` that are not in the platform document.
@@ -75,7 +79,7 @@ pub fn render_join_config(platform: &Platform, host: &Host, options: &JoinOption
         ("controlPlane", control_plane),
         (
             "nodeRegistration",
-            Some(document::node_registration(platform, host, &options.cri_socket, options.api_version)?),
+            Some(node_registration(platform, host, &options.cri_socket, options.api_version)?),
         ),
         ("patches", options.patches.as_ref().map(|directory| json!({"directory": directory}))),
     ])]))

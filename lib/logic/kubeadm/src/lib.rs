@@ -16,11 +16,13 @@
 //! The same input always renders the same configuration. Secrets reach kubeadm through a pipe, never as
 //! arguments, and are redacted from errors and `Debug` output of the secret types.
 
+mod address;
 mod api_server;
+mod api_version;
 pub mod backup;
+mod change_record;
 pub mod cluster_info;
 mod credentials;
-mod document;
 mod drift;
 pub mod encryption;
 mod error;
@@ -31,17 +33,22 @@ mod init;
 mod inspect;
 mod invocation;
 mod join;
+mod json_object;
+mod lifetime;
 mod node_root;
 mod offline_config;
 mod preflight;
+mod registration;
 mod secret;
 mod state;
 pub mod static_pod;
 mod yaml_writer;
 
+pub use address::node_address;
 pub use api_server::api_server_files;
+pub use api_version::ApiVersion;
+pub use change_record::change_record;
 pub use credentials::{Credentials, ca_pin, parse_join_command, validate_ca_pin};
-pub use document::{ApiVersion, change_record, node_address, to_yaml_documents, whole_hours};
 pub use drift::{
     Addon, ConnectApi, DesiredSettings, Difference, Edit, GetObject, InspectionScope,
     KUBELET_INSTANCE_CONFIG, Rewrite, Settings, Source, environment_flags,
@@ -52,10 +59,12 @@ pub use init::{EtcdTlsFiles, InitOptions, control_plane_endpoint, render_init_co
 pub use inspect::InstalledComponent;
 pub use invocation::{Invocation, RunError, take_skipped_phases};
 pub use join::{JoinOptions, render_join_config};
+pub use lifetime::whole_hours;
 pub use node_root::{ADMIN_CONF, KUBECONFIGS, KUBELET_CONF, NodeRoot, Operation, Stage};
 pub use offline_config::OfflineConfig;
 pub use preflight::{NodeChecker, wait_for_endpoint};
 pub use secret::{CertificateKey, Token, token_secret_manifest};
+pub use yaml_writer::to_yaml_documents;
 
 // The tests in `tests/` use the crate by its name.
 #[cfg(test)]

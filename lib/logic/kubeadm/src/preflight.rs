@@ -11,7 +11,7 @@ use platform::{Host, Platform, Role};
 use process::RunOptions;
 use records::{Finding, Severity, Status};
 
-use crate::document::node_address;
+use crate::address::node_address;
 
 /// Timeout for a program to print its version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(10);

@@ -2,6 +2,11 @@
 
 use serde_json::Value;
 
+/// Serializes values as a multi-document YAML file.
+pub fn to_yaml_documents(values: &[Value]) -> String {
+    values.iter().map(to_yaml).collect::<Vec<_>>().join("---\n")
+}
+
 /// Serializes one document. Maps keep their order. A string that YAML could read as another type is quoted as
 /// in JSON.
 pub(crate) fn to_yaml(value: &Value) -> String {

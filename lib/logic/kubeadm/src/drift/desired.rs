@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::settings::{self, PRESENT, array_items, flatten, san_setting, value_text};
 use super::{Settings, Source, SourceSettings, defaults};
-use crate::document::{authority, node_address};
+use crate::address::{authority, node_address};
 use crate::{Credentials, ExtraConfig, InitOptions, NodeRoot, Operation, Result, init};
 
 pub(super) const API_CERTIFICATE: &str = "apiserver.crt";

@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::desired::API_CERTIFICATE;
 use super::settings::{self, PRESENT, array_items, flatten, san_setting, value_text};
 use super::{Addon, DesiredSettings, Settings, Source};
-use crate::document::node_address;
+use crate::address::node_address;
 use crate::node_root::{ADMIN_CONF, MANIFESTS_DIR, image_repository_and_tag};
 use crate::{NodeChecker, NodeRoot, Result};
 

@@ -13,7 +13,7 @@ use super::fields::{Edit, edited_fields, object_fields, stock_fields, without_ta
 use super::observed::read_static_pod;
 use super::settings::{array_items, env_setting, flatten, is_equivalent, is_zero};
 use super::{Settings, Source};
-use crate::document::node_address;
+use crate::address::node_address;
 use crate::{NodeRoot, Result};
 
 /// The kubelet's settings that kubeadm keeps for each node, from 1.34.
