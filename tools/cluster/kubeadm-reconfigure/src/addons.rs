@@ -23,10 +23,15 @@ pub(crate) const STALLED_FIX: &str =
 /// The annotation of a pod template that restarts its pods, and identifies the new ones.
 const REVISION_ANNOTATION: &str = "bareplane/settings";
 pub(crate) const PROXY_CONFIG_MAP: &str = "/api/v1/namespaces/kube-system/configmaps/kube-proxy";
+/// The entries of that `ConfigMap`.
+const PROXY_CONFIG: &str = "config.conf";
+const PROXY_KUBECONFIG: &str = "kubeconfig.conf";
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for which all pods must stay ready. kube-proxy has no probe, so it is Ready until it exits.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
 const MAX_RESTARTS: u64 = 2;
+/// The reasons for which a container waits if its image cannot be pulled.
+const IMAGE_FAILURES: [&str; 3] = ["ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"];
 
 /// The merge patches that change an add-on, and those that restore it.
 pub(crate) struct AddonChange {
@@ -74,6 +79,14 @@ struct TemplateSpec {
     containers: Vec<Value>,
 }
 
+/// The fields that are read from an item of [`TemplateSpec::containers`].
+#[derive(Deserialize)]
+struct Container {
+    name: String,
+    #[serde(default)]
+    image: String,
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct WorkloadStatus {
@@ -110,11 +123,18 @@ struct ContainerStatus {
     state: kubernetes::ContainerState,
 }
 
-pub(crate) fn get<T: DeserializeOwned>(client: &Client, path: &str) -> cli::Result<Option<T>> {
+/// Returns the object at a path; `None` if there is none.
+fn get<T: DeserializeOwned>(client: &Client, path: &str) -> cli::Result<Option<T>> {
     match client.get(path, Instant::now() + REQUEST_TIMEOUT) {
         Err(error) if error.is_not_found() => Ok(None),
         result => result.map(Some).context(format!("reading {path}")),
     }
+}
+
+/// Returns an entry of the `ConfigMap` at a path; `None` if either does not exist.
+pub(crate) fn config_map_entry(client: &Client, path: &str, key: &str) -> cli::Result<Option<String>> {
+    let config_map: Option<ConfigMap> = get(client, path)?;
+    Ok(config_map.and_then(|mut config_map| config_map.data.remove(key)))
 }
 
 impl AddonChange {
@@ -131,63 +151,42 @@ impl AddonChange {
         let template = &workload.spec.template;
         let mut patches = Vec::new();
         let mut undo = Vec::new();
-        let config = if is_config_due {
-            rendered.iter().find_map(|object| object["data"]["config.conf"].as_str())
-        } else {
-            None
-        };
 
-        if let Some(config) = config
+        if is_config_due
+            && let Some(config) = rendered_proxy_config(rendered)
             && let Some(config_map) = get::<ConfigMap>(client, PROXY_CONFIG_MAP)?
-            && let current = config_map.data.get("config.conf").map(String::as_str)
-            && current.map(str::trim_end) != Some(config.trim_end())
         {
-            let patch = |config: Option<&str>| {
-                (PROXY_CONFIG_MAP.to_owned(), json!({"data": {"config.conf": config}}))
-            };
-            patches.push(patch(Some(config)));
-            undo.push(patch(current));
+            let current = config_map.data.get(PROXY_CONFIG).map(String::as_str);
+            if current.map(str::trim_end) != Some(config.trim_end()) {
+                patches.push(proxy_entry_patch(PROXY_CONFIG, Some(config)));
+                undo.push(proxy_entry_patch(PROXY_CONFIG, current));
+            }
         }
-
         let has_new_config = !patches.is_empty();
+
         if let Some((before, after)) = moved_kubeconfig {
-            let patch =
-                |text: &str| (PROXY_CONFIG_MAP.to_owned(), json!({"data": {"kubeconfig.conf": text}}));
-            patches.push(patch(after));
-            undo.push(patch(before));
+            patches.push(proxy_entry_patch(PROXY_KUBECONFIG, Some(after)));
+            undo.push(proxy_entry_patch(PROXY_KUBECONFIG, Some(before)));
         }
 
         let mut containers = template.spec.containers.clone();
-        let rendered_image = rendered
-            .iter()
-            .find_map(|object| object["spec"]["template"]["spec"]["containers"][0]["image"].as_str());
         if !image_differences.is_empty()
-            && let Some(rendered_image) = rendered_image
-            && let Some(container) = containers.iter_mut().find(|container| container["name"] == addon.name())
+            && let Some(image) = rendered_image(rendered)
         {
             let takes_tag = image_differences.iter().any(|difference| difference.name.ends_with(" tag"));
-            container["image"] =
-                new_image(container["image"].as_str().unwrap_or_default(), rendered_image, takes_tag).into();
+            set_image(&mut containers, addon, image, takes_tag)?;
         }
 
         if patches.is_empty() && containers == template.spec.containers {
             return Ok(None);
         }
 
-        let revision = files::sha256_hex(
-            json!([workload.metadata.generation, patches, containers]).to_string().as_bytes(),
-        )[..12]
-            .to_owned();
-        let patch = |revision: &Value, containers: &[Value]| {
-            let template = json!({"metadata": {"annotations": {REVISION_ANNOTATION: revision}}, "spec": {"containers": containers}});
-            (addon.path(), json!({"spec": {"template": template}}))
-        };
-        patches.push(patch(&json!(revision), &containers));
+        let change = json!([workload.metadata.generation, patches, containers]);
+        let revision = files::sha256_hex(change.to_string().as_bytes())[..12].to_owned();
+        let former_revision = template.metadata.annotations.get(REVISION_ANNOTATION).map(String::as_str);
+        patches.push(template_patch(addon, Some(&revision), &containers));
+        undo.push(template_patch(addon, former_revision, &template.spec.containers));
 
-        undo.push(patch(
-            &json!(template.metadata.annotations.get(REVISION_ANNOTATION)),
-            &template.spec.containers,
-        ));
         let was_running = addon == Addon::KubeProxy || workload.status.available_replicas > 0;
         Ok(Some(Self { addon, has_new_config, patches, undo, revision, was_running }))
     }
@@ -221,10 +220,12 @@ impl AddonChange {
                 Err(reason) => return Ok(Rollout::Failed(reason)),
             };
 
+            // Only a Deployment has `replicas`.
             let wanted_count = workload.spec.replicas.unwrap_or(workload.status.desired_number_scheduled);
             if ready_count >= wanted_count {
-                if complete_at.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIME {
-                    break;
+                let complete_since = complete_at.get_or_insert_with(Instant::now);
+                if complete_since.elapsed() >= SETTLE_TIME {
+                    return Ok(Rollout::Complete);
                 }
                 continue;
             }
@@ -239,50 +240,93 @@ impl AddonChange {
                 )));
             }
         }
-
-        Ok(Rollout::Complete)
     }
+}
+
+/// Returns kube-proxy's configuration from the objects that kubeadm has rendered.
+fn rendered_proxy_config(rendered: &[Value]) -> Option<&str> {
+    rendered.iter().find_map(|object| object["data"][PROXY_CONFIG].as_str())
+}
+
+/// Returns the workload's image from the objects that kubeadm has rendered.
+fn rendered_image(rendered: &[Value]) -> Option<&str> {
+    rendered.iter().find_map(|object| object["spec"]["template"]["spec"]["containers"][0]["image"].as_str())
+}
+
+/// Returns the path and the patch that set an entry of kube-proxy's `ConfigMap`. `None` removes the entry.
+fn proxy_entry_patch(key: &str, text: Option<&str>) -> (String, Value) {
+    (PROXY_CONFIG_MAP.to_owned(), json!({"data": {key: text}}))
+}
+
+/// Returns the path and the patch that set the containers and the revision of an add-on's pod template.
+fn template_patch(addon: Addon, revision: Option<&str>, containers: &[Value]) -> (String, Value) {
+    let template = json!({
+        "metadata": {"annotations": {REVISION_ANNOTATION: revision}},
+        "spec": {"containers": containers},
+    });
+    (addon.path(), json!({"spec": {"template": template}}))
+}
+
+/// Gives the add-on's own container its [`new_image`], and leaves all else as it is.
+fn set_image(containers: &mut [Value], addon: Addon, rendered: &str, takes_tag: bool) -> cli::Result<()> {
+    for json in containers {
+        let container = Container::deserialize(&*json).unavailable(format!("reading {}", addon.path()))?;
+        if container.name == addon.name() {
+            json["image"] = new_image(&container.image, rendered, takes_tag).into();
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the rendered image, with the tag of the current one unless `takes_tag`: versions change in upgrades.
 fn new_image(current: &str, rendered: &str, takes_tag: bool) -> String {
-    let name_start = |image: &str| image.rfind('/').map_or(0, |slash| slash + 1);
     if takes_tag {
-        rendered.to_owned()
-    } else {
-        format!("{}{}", &rendered[..name_start(rendered)], &current[name_start(current)..])
+        return rendered.to_owned();
     }
+    let (repository, _) = split_image(rendered);
+    let (_, name_and_tag) = split_image(current);
+    format!("{repository}{name_and_tag}")
+}
+
+/// Splits an image after its last slash.
+fn split_image(image: &str) -> (&str, &str) {
+    let name_start = image.rfind('/').map_or(0, |slash| slash + 1);
+    image.split_at(name_start)
 }
 
 /// Counts the ready pods of a revision. Fails with the reason if one of them cannot start.
 fn count_ready(pods: &[Pod], revision: &str) -> Result<u64, String> {
     let mut ready_count = 0;
-    let is_new =
-        |pod: &&Pod| pod.metadata.annotations.get(REVISION_ANNOTATION).is_some_and(|own| own == revision);
-    for pod in pods.iter().filter(is_new) {
-        let name = &pod.metadata.name;
-        let statuses = &pod.status.container_statuses;
-        for status in statuses.iter().filter(|status| !status.ready) {
-            if let Some(waiting) = &status.state.waiting
-                && matches!(
-                    waiting.reason.as_str(),
-                    "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull"
-                )
-            {
-                let reason =
-                    if waiting.message.is_empty() { "its image is missing" } else { &waiting.message };
-                return Err(format!("{name}: {reason}"));
-            }
-
-            if status.restart_count >= MAX_RESTARTS {
-                return Err(format!("{name} keeps exiting"));
-            }
+    for pod in pods {
+        let is_new = pod.metadata.annotations.get(REVISION_ANNOTATION).is_some_and(|own| own == revision);
+        if !is_new {
+            continue;
         }
 
-        ready_count += u64::from(!statuses.is_empty() && statuses.iter().all(|status| status.ready));
+        let statuses = &pod.status.container_statuses;
+        for status in statuses.iter().filter(|status| !status.ready) {
+            check_can_start(&pod.metadata.name, status)?;
+        }
+        if !statuses.is_empty() && statuses.iter().all(|status| status.ready) {
+            ready_count += 1;
+        }
     }
-
     Ok(ready_count)
+}
+
+/// Fails with the reason if waiting for this unready container is of no use.
+fn check_can_start(pod: &str, status: &ContainerStatus) -> Result<(), String> {
+    if let Some(waiting) = &status.state.waiting
+        && IMAGE_FAILURES.contains(&waiting.reason.as_str())
+    {
+        let reason = if waiting.message.is_empty() { "its image is missing" } else { &waiting.message };
+        return Err(format!("{pod}: {reason}"));
+    }
+    if status.restart_count >= MAX_RESTARTS {
+        return Err(format!("{pod} keeps exiting"));
+    }
+    Ok(())
 }
 
 /// Reports a `DaemonSet` whose rollout from an earlier run has not reached all pods.
@@ -318,6 +362,20 @@ mod tests {
         assert_eq!(count_ready(&pods, "old"), Err("p keeps exiting".to_owned()));
         let missing = json!({"ready": false, "state": {"waiting": {"reason": "ImagePullBackOff", "message": "no image"}}});
         assert_eq!(count_ready(&[pod("new", &missing)], "new"), Err("p: no image".to_owned()));
+    }
+
+    #[test]
+    fn only_the_image_of_the_own_container_changes() {
+        let sidecar = json!({"name": "sidecar", "image": "a.lan/sidecar:1"});
+        let mut containers =
+            [sidecar.clone(), json!({"name": "coredns", "image": "a.lan/coredns:1", "args": ["-v"]})];
+        set_image(&mut containers, Addon::CoreDns, "b.lan/coredns:2", true).unwrap();
+        assert_eq!(
+            containers,
+            [sidecar, json!({"name": "coredns", "image": "b.lan/coredns:2", "args": ["-v"]})]
+        );
+
+        assert!(set_image(&mut [json!({"image": "a.lan/coredns:1"})], Addon::CoreDns, "b", true).is_err());
     }
 
     #[test]
