@@ -98,31 +98,24 @@
 //! arguments or readable files.
 
 // `options` resolves the command line into an `InitContext`, which renders kubeadm's configuration and builds
-// its command line. This file runs the preflight checks and the subcommands; the `kubeadm` crate compares a
-// running node with its settings.
+// its command line. This file has the subcommands, `preflight` the checks before a change, and `init` the change
+// itself. The `kubeadm` crate compares a running node with its settings.
+mod init;
 mod options;
+mod preflight;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Out, StepReporter};
-use kubeadm::encryption::{ENCRYPTION_CONFIG, Keyring};
-use kubeadm::{
-    CertificateKey, Credentials, InspectionScope, Invocation, NodeChecker, Operation, Stage, Token,
-    cluster_info,
-};
+use kubeadm::{InspectionScope, Operation, Stage};
 use kubeadm_node::CLUSTER_SCOPE;
 use plan_apply::NodeLock;
-use records::Status;
+use records::{Finding, Status};
 
 use crate::options::{InitArgs, InitContext};
-
-/// Time limit for the request that detects an existing cluster at the endpoint.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// Lifetime of the certificates that kubeadm uploads (`constants.DefaultCertTokenDuration` in kubeadm).
-const UPLOADED_CERTS_TTL: Duration = Duration::from_hours(2);
 
 #[derive(Parser)]
 struct Args {
@@ -160,235 +153,121 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
-        Command::Render(options) => {
-            out.write(options.resolve()?.render_config(None)?.as_bytes())?;
-            Ok(Answer::Yes)
-        }
-        Command::Check(options) => {
-            let ctx = options.resolve()?;
-            ctx.render_config(None)?;
-            let stage = ctx.stage()?;
-            let mut checker = preflight(&ctx, stage)?;
-            match stage {
-                Stage::ControlPlane => {
-                    checker.findings.extend(ctx.check_drift(CLUSTER_SCOPE)?.findings);
-                }
-                Stage::Unfinished { operation: Operation::Init, .. } => {
-                    let reason = "the control plane was not set up completely";
-                    checker
-                        .add_finding("unfinished-change", Status::Fail, reason)
-                        .fix("`kubeadm-init apply` continues");
-                }
-                _ => {}
-            }
-
-            out.emit_findings(checker.findings)
-        }
-        Command::Plan(options) => {
-            let ctx = options.resolve()?;
-            let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(None)?));
-            let stage = ctx.stage()?;
-            if stage == Stage::ControlPlane {
-                return report_findings(&ctx.check_drift(CLUSTER_SCOPE)?, out);
-            }
-
-            let checker = preflight(&ctx, stage)?;
-            if checker.has_conflicting_state() {
-                return report_findings(&checker, out);
-            }
-
-            checker.failures_and_warnings().for_each(cli::warn_finding);
-            cli::verbose(format!(
-                "would run: {}",
-                ctx.kubeadm_invocation(stage, String::new(), REQUEST_TIMEOUT).command_line()
-            ));
-            out.emit(&change)?;
-            Ok(Answer::No)
-        }
+        Command::Render(options) => render(&options.resolve()?, out),
+        Command::Check(options) => check(&options.resolve()?, out),
+        Command::Plan(options) => plan(&options.resolve()?, out),
         Command::Apply { options, credentials, timeout, force } => {
-            let ctx = options.resolve()?;
-            ctx.render_config(None)?;
-            let root = ctx.node_root.path("/");
-            let lock = || NodeLock::acquire(&root, Instant::now() + **timeout);
-            let _early_lock = (*force || NodeLock::exists(&root)).then(lock).transpose()?;
-            let stage = ctx.stage()?;
-            if stage == Stage::ControlPlane {
-                if *force {
-                    ctx.desired_settings()?
-                        .accept_unobservable(&ctx.node_root)
-                        .context("recording the settings")?;
-                }
-                return report_findings(&ctx.check_drift(CLUSTER_SCOPE)?, out);
-            }
-
-            let checker = preflight(&ctx, stage)?;
-            if checker.has_failures() && !force {
-                for finding in checker.failures() {
-                    out.emit(finding)?;
-                }
-                StepReporter::new(out).failed("check", "guard")?;
-                return Ok(Answer::No);
-            }
-
-            checker.failures_and_warnings().for_each(cli::warn_finding);
-            let _lock = lock()?;
-            if ctx.stage()? != stage {
-                return Err(cli::Error::unavailable("beginning", "another run has changed this node"));
-            }
-            apply(&ctx, stage, credentials.clone(), **timeout, out)
+            apply(&options.resolve()?, credentials.as_deref(), **timeout, *force, out)
         }
     }
 }
 
-/// Prints the findings that apply cannot fix, and warns of the minor ones.
-fn report_findings(checker: &NodeChecker, out: &mut Out) -> cli::Result {
-    checker.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
-    let remaining_failures: Vec<_> =
-        checker.findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
-    plan_apply::report_remaining(0, &remaining_failures, out)
+fn render(ctx: &InitContext, out: &mut Out) -> cli::Result {
+    let config = ctx.render_config(None)?;
+    out.write(config.as_bytes())?;
+    Ok(Answer::Yes)
 }
 
-/// Runs the checks that precede any change to the machine.
-fn preflight(ctx: &InitContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
-    let mut checker = ctx.new_checker();
-    let (status, reason) = match stage {
-        Stage::Uninitialized => (Status::Pass, "no kubeadm files yet"),
-        Stage::ControlPlane => (Status::Pass, "this is a control plane already"),
+fn check(ctx: &InitContext, out: &mut Out) -> cli::Result {
+    // Rendering validates the documents.
+    ctx.render_config(None)?;
+
+    let stage = ctx.stage()?;
+    let mut checker = preflight::run(ctx, stage)?;
+    match stage {
+        Stage::ControlPlane => {
+            let drift = ctx.check_drift(CLUSTER_SCOPE)?;
+            checker.findings.extend(drift.findings);
+        }
         Stage::Unfinished { operation: Operation::Init, .. } => {
-            (Status::Warn, "an unfinished init is here: it will be continued")
+            let reason = "the control plane was not set up completely";
+            checker
+                .add_finding("unfinished-change", Status::Fail, reason)
+                .fix("`kubeadm-init apply` continues");
         }
-        Stage::Unfinished { operation: Operation::Join, .. } => (Status::Fail, "an unfinished join is here"),
-        Stage::Worker => (Status::Fail, "this machine is already a worker of a cluster"),
-        Stage::Inconsistent => (Status::Fail, "kubeadm files are here that kubeadm-init did not create"),
-    };
-
-    let finding = checker.add_finding("stage", status, reason);
-    finding.file = Some("/etc/kubernetes".into());
-    if status == Status::Fail {
-        finding.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
+        _ => {}
     }
 
-    let is_reset = ctx.node_root.is_reset().context("looking at /etc/kubernetes")?;
-    if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) && !is_reset {
-        // kubeadm would continue with the certificates and etcd data of the earlier document.
-        checker.findings.extend(ctx.check_drift(InspectionScope::Tree)?.critical_failures().cloned());
-    }
-
-    if !ctx.is_live {
-        checker.add_finding(
-            "machine",
-            Status::NotApplicable,
-            "an image tree has no addresses, no runtime and no network",
-        );
-        return Ok(checker);
-    }
-
-    checker.check_address();
-    checker.check_versions(&ctx.kubeadm_program);
-    checker.check_runtime(&ctx.init_options.cri_socket);
-    if is_reset {
-        check_no_existing_cluster(&ctx.endpoint()?, &mut checker);
-    }
-    Ok(checker)
+    out.emit_findings(checker.findings)
 }
 
-/// Fails if a cluster already responds at `endpoint`. No response is fine: balancers hold the address only
-/// while they have an API server.
-fn check_no_existing_cluster(endpoint: &str, checker: &mut NodeChecker) {
-    let cluster_exists = cluster_info::fetch(endpoint, Instant::now() + REQUEST_TIMEOUT)
-        .is_ok_and(|info| info.contains("cluster-info"));
-    let finding = if cluster_exists {
-        let reason = "a cluster already answers at this address: a second one would hide it";
-        let finding = checker.add_finding("cluster", Status::Fail, reason);
-        finding.fix =
-            Some("`kubeadm-join renew` on one of its control planes, then `kubeadm-join apply` here".into());
-        finding
-    } else {
-        checker.add_finding("cluster", Status::Pass, "no cluster answers at its address yet")
-    };
-    finding.current = Some(endpoint.to_owned());
+fn plan(ctx: &InitContext, out: &mut Out) -> cli::Result {
+    let config = ctx.render_config(None)?;
+    let stage = ctx.stage()?;
+    if stage == Stage::ControlPlane {
+        return report_drift(ctx, CLUSTER_SCOPE, out);
+    }
+
+    let checker = preflight::run(ctx, stage)?;
+    if checker.has_conflicting_state() {
+        return report_findings(&checker.findings, out);
+    }
+    checker.failures_and_warnings().for_each(cli::warn_finding);
+
+    // This is only shown, so it needs neither a configuration nor a time limit.
+    let invocation = ctx.kubeadm_invocation(stage, String::new(), Duration::ZERO);
+    cli::verbose(format!("would run: {}", invocation.command_line()));
+    out.emit(&kubeadm::change_record(ctx.host(), Some(&config)))?;
+    Ok(Answer::No)
 }
 
 fn apply(
     ctx: &InitContext,
-    stage: Stage,
-    credentials_path: Option<PathBuf>,
+    credentials_path: Option<&Path>,
     timeout: Duration,
+    is_forced: bool,
     out: &mut Out,
 ) -> cli::Result {
-    let mut credentials = Credentials {
-        endpoint: ctx.endpoint()?,
-        ca_cert_hash: String::new(),
-        token: Some(Token::generate().context("creating a token")?),
-        token_expires: Some(
-            SystemTime::now() + Duration::from_hours(ctx.init_options.token_ttl_hours.into()),
-        ),
-        certificate_key: Some(CertificateKey::generate().context("creating a certificate key")?),
-        certificate_key_expires: None,
-    };
+    // Rendering validates the documents.
+    ctx.render_config(None)?;
 
-    let kubeadm_config = ctx.render_config(Some(&credentials))?;
-    let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(None)?));
-    let mut invocation = ctx.kubeadm_invocation(stage, kubeadm_config, timeout);
-    invocation.secrets = credentials.secrets();
+    // Locking creates the lock's file, and a run that is refused must leave nothing on the machine. So the checks run
+    // under the lock only if that file exists, or if they cannot refuse.
+    let root = ctx.node_root.path("/");
+    let lock = || NodeLock::acquire(&root, Instant::now() + timeout);
+    let _early_lock = if is_forced || NodeLock::exists(&root) { Some(lock()?) } else { None };
 
-    let desired_settings = ctx.desired_settings()?;
-    let new_keyring = new_keyring(ctx)?;
-    ctx.node_root.start_run(Operation::Init).context("beginning")?;
-
-    let mut files = kubeadm::api_server_files(&ctx.platform.cluster).context("reading the platform")?;
-    files.extend(new_keyring.map(|keyring| (ENCRYPTION_CONFIG.into(), keyring.to_yaml())));
-    for (path, content) in files {
-        ctx.node_root.write_text(&path, &content).context("writing the API server's files")?;
-    }
-
-    let mut steps = StepReporter::new(out);
-    if let Err(failure) = invocation.run() {
-        ctx.node_root.fail_run(Operation::Init, stage, &failure).context("ending")?;
-        steps.failed("kubeadm-init", failure.code())?;
-        return handle_failure(failure, &invocation);
-    }
-
-    steps.done("kubeadm-init")?;
-    // kubeadm has uploaded the certificates by now, so this is the latest possible expiry.
-    credentials.certificate_key_expires = Some(SystemTime::now() + UPLOADED_CERTS_TTL);
-
-    let ca_path = ctx.node_root.path("/etc/kubernetes/pki/ca.crt");
-    let ca_pem = files::read(&ca_path, 1 << 20).context("reading the cluster's CA")?;
-    credentials.ca_cert_hash = kubeadm::ca_pin(&ca_pem).context("reading the cluster's CA")?;
-
-    let path =
-        credentials_path.unwrap_or_else(|| ctx.node_root.path("/var/lib/bareplane/kubeadm/credentials.json"));
-    credentials.store(&path).context("keeping the credentials")?;
-    desired_settings.store_baseline(&ctx.new_checker(), &ctx.node_root).context("recording the settings")?;
-    ctx.node_root.finish_run(Operation::Init).context("ending")?;
-    out.emit(&change)?;
-    out.emit(&credentials.to_record(Some(&path), SystemTime::now()))?;
-    report_findings(&ctx.check_drift(InspectionScope::Host)?, out)
-}
-
-/// Generates the first key, unless the node has keys: those of an unfinished run may already be in use.
-fn new_keyring(ctx: &InitContext) -> cli::Result<Option<Keyring>> {
-    let Some(settings) = ctx.platform.cluster.encryption else { return Ok(None) };
-    if ctx.node_root.stored_keyring().context("reading the encryption keys")?.is_some() {
-        return Ok(None);
-    }
-
-    let keyring = Keyring::generate(settings).context("creating an encryption key")?;
-    // A backup without keys has plain Secrets.
-    let is_restored = ctx.node_root.path("/var/lib/etcd/member").exists();
-    Ok(Some(if is_restored { keyring.with_identity() } else { keyring }))
-}
-
-/// Maps a failure of kubeadm's preflight checks to status 1, and any other failure to an error.
-fn handle_failure(failure: kubeadm::RunError, call: &Invocation) -> cli::Result {
-    match failure {
-        kubeadm::RunError::Preflight(reasons) => {
-            for reason in &reasons {
-                cli::warn(format!("kubeadm's checks: {reason}"));
-            }
-            Ok(Answer::No)
+    let stage = ctx.stage()?;
+    if stage == Stage::ControlPlane {
+        if is_forced {
+            ctx.desired_settings()?.accept_unobservable(&ctx.node_root).context("recording the settings")?;
         }
-        failure => Err(failure).context(format!("running {}", call.command_line())),
+        return report_drift(ctx, CLUSTER_SCOPE, out);
     }
+
+    let checker = preflight::run(ctx, stage)?;
+    if checker.has_failures() && !is_forced {
+        for finding in checker.failures() {
+            out.emit(finding)?;
+        }
+        StepReporter::new(out).failed("check", "guard")?;
+        return Ok(Answer::No);
+    }
+    checker.failures_and_warnings().for_each(cli::warn_finding);
+
+    let _lock = lock()?;
+    if ctx.stage()? != stage {
+        return Err(cli::Error::unavailable("beginning", "another run has changed this node"));
+    }
+
+    let is_started = init::run(ctx, stage, credentials_path, timeout, out)?;
+    if !is_started {
+        return Ok(Answer::No);
+    }
+    report_drift(ctx, InspectionScope::Host, out)
+}
+
+/// Compares a running control plane with the documents, and reports the differences.
+fn report_drift(ctx: &InitContext, scope: InspectionScope, out: &mut Out) -> cli::Result {
+    let checker = ctx.check_drift(scope)?;
+    report_findings(&checker.findings, out)
+}
+
+/// Prints the findings that apply cannot fix, and warns of the minor ones.
+fn report_findings(findings: &[Finding], out: &mut Out) -> cli::Result {
+    for warning in findings.iter().filter(|finding| finding.status == Status::Warn) {
+        cli::warn_finding(warning);
+    }
+    let failures: Vec<_> = findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
+    plan_apply::report_remaining(0, &failures, out)
 }
