@@ -11,7 +11,7 @@ use kubeadm_node::Node;
 use records::{Action, NextStep};
 
 use crate::certificates::{Scope, read_leaf};
-use crate::diversion::Diversion;
+use crate::diversion;
 use crate::issuer::Issuer;
 use crate::plan::{KUBELET_UNIT, Plan, unready_pods};
 use crate::{marks, verify};
@@ -48,9 +48,9 @@ pub(crate) fn apply(
     let pods = if is_repair { unready_pods(node) } else { plan.pods.clone() };
     if !pods.is_empty() {
         let interrupts_clients = is_in_service && node.is_live && pods.contains(&StaticPod::ApiServer);
-        let _diversion = if interrupts_clients { Some(Diversion::start(&node.platform)) } else { None };
+        let _diversion = if interrupts_clients { diversion::start(&node.platform) } else { None };
         node.pods().restart(&pods, deadline).context("restarting the static pods")?;
-        for pod in pods.iter() {
+        for pod in &pods {
             steps.out.emit(&node.change(&pod.manifest_path(), Action::Update))?;
         }
         steps.done("restart-pods")?;

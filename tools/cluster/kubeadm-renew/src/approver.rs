@@ -9,7 +9,8 @@ use kubernetes::{Client, ObjectMeta, WatchEvent};
 use process::StopSignal;
 use records::{Action, Change, Rule, Severity, Status};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
+use serde_json::json;
 
 use crate::signing_request::Spec;
 
@@ -27,7 +28,14 @@ struct SigningRequest {
     metadata: ObjectMeta,
     spec: Spec,
     #[serde(default)]
-    status: Value,
+    status: RequestStatus,
+}
+
+#[derive(Default, Deserialize)]
+struct RequestStatus {
+    /// `Approved`, `Denied` or `Failed`. A pending request has none.
+    #[serde(default)]
+    conditions: Vec<IgnoredAny>,
 }
 
 /// Runs until a signal arrives. It also outlasts a machine that has not joined yet.
@@ -35,16 +43,15 @@ pub(crate) fn run(node: &Node, out: &mut Out) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().unavailable("catching signals")?);
     let mut last_error = None;
     loop {
-        // Each client reads admin.conf again, which may have been renewed.
-        let result = local_client(&node.root)
-            .and_then(|client| watch(&client.stopped_by(&stop).without_retries(), node, out));
+        let result = watch(node, &stop, out);
         if stop.sleep(RETRY_DELAY) {
             return Ok(Answer::Yes);
         }
 
+        // An error that repeats is reported only once.
         let error = result.err().map(|error| error.to_string());
         if error != last_error
-            && let Some(message) = error.as_ref()
+            && let Some(message) = &error
         {
             cli::warn(format!("{message}; retrying"));
         }
@@ -52,50 +59,60 @@ pub(crate) fn run(node: &Node, out: &mut Out) -> cli::Result {
     }
 }
 
-/// A watch without a resource version starts with the requests that exist.
-fn watch(client: &Client, node: &Node, out: &mut Out) -> cli::Result<()> {
+/// Reviews the pending requests until the server ends the watch.
+fn watch(node: &Node, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result<()> {
     const CONTEXT: &str = "watching the certificate signing requests";
 
-    for event in client.watch(REQUESTS, QUERY, "", Instant::now() + WATCH_TIMEOUT).context(CONTEXT)? {
-        let WatchEvent::Applied(SigningRequest { metadata, spec, status }) = event.context(CONTEXT)? else {
-            continue;
-        };
-        if !status["conditions"][0].is_null() {
-            continue;
-        }
+    // Each client reads admin.conf again, which may have been renewed.
+    let client = local_client(&node.root)?.stopped_by(stop).without_retries();
+    // A watch without a resource version starts with the requests that exist.
+    let events = client
+        .watch::<SigningRequest>(REQUESTS, QUERY, "", Instant::now() + WATCH_TIMEOUT)
+        .context(CONTEXT)?;
 
-        let path = format!("{REQUESTS}/{}", metadata.name);
-        if let Err(reason) = spec.check(&node.platform) {
-            out.emit(
-                &REFUSAL
-                    .finding(&spec.username, Status::Warn)
-                    .with_current(format!("{}: {reason}", metadata.name)),
-            )?;
-        } else if approve(client, &path, &metadata)? {
-            let target = spec.username;
-            let path = Some(path);
-            out.emit(&Change {
-                target,
-                path,
-                action: Action::Update,
-                before_sha256: None,
-                after_sha256: None,
-                diff: None,
-            })?;
+    for event in events {
+        if let WatchEvent::Applied(request) = event.context(CONTEXT)?
+            && request.status.conditions.is_empty()
+        {
+            review(&client, node, request, out)?;
+            out.flush()?;
         }
+    }
+    Ok(())
+}
 
-        out.flush()?;
+/// Approves a request, or reports why it stays pending.
+fn review(client: &Client, node: &Node, request: SigningRequest, out: &mut Out) -> cli::Result<()> {
+    let SigningRequest { metadata, spec, .. } = request;
+    if let Err(reason) = spec.check(&node.platform) {
+        let finding = REFUSAL.finding(&spec.username, Status::Warn);
+        return out.emit(&finding.with_current(format!("{}: {reason}", metadata.name)));
     }
 
+    let path = format!("{REQUESTS}/{}", metadata.name);
+    let is_approved = approve(client, &path, &metadata)?;
+    if is_approved {
+        out.emit(&Change {
+            target: spec.username,
+            path: Some(path),
+            action: Action::Update,
+            before_sha256: None,
+            after_sha256: None,
+            diff: None,
+        })?;
+    }
     Ok(())
 }
 
 /// Returns false if the request has changed since it was checked, as when another control plane was faster.
 fn approve(client: &Client, path: &str, metadata: &ObjectMeta) -> cli::Result<bool> {
-    let condition = json!({"type": "Approved", "status": "True", "reason": "PlatformDocument"});
-    let patch = json!({"metadata": {"resourceVersion": metadata.resource_version}, "status": {"conditions": [condition]}});
-    match client.patch::<Value>(&format!("{path}/approval"), &patch, Instant::now() + REQUEST_TIMEOUT) {
+    let patch = json!({
+        "metadata": {"resourceVersion": metadata.resource_version},
+        "status": {"conditions": [{"type": "Approved", "status": "True", "reason": "PlatformDocument"}]},
+    });
+    match client.patch::<IgnoredAny>(&format!("{path}/approval"), &patch, Instant::now() + REQUEST_TIMEOUT) {
+        Ok(_) => Ok(true),
         Err(kubernetes::Error::Api { status: 404 | 409, .. }) => Ok(false),
-        result => result.map(|_| true).context(format!("approving {}", metadata.name)),
+        Err(error) => Err(error).context(format!("approving {}", metadata.name)),
     }
 }

@@ -3,6 +3,7 @@
 //! A terminating API server answers 503 on a connection that it has just accepted. If the SYN is dropped instead,
 //! haproxy connects to another server.
 
+use std::mem::DropGuard;
 use std::process::Command;
 use std::time::Duration;
 
@@ -15,29 +16,23 @@ use process::RunOptions;
 const DRAIN_TIME: Duration = Duration::from_secs(1);
 const NFT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The rules expire within seconds. Dropping this removes their table.
-pub(crate) struct Diversion;
-
-impl Diversion {
-    /// Returns when the API server may stop; `None` if nothing was diverted.
-    pub(crate) fn start(platform: &Platform) -> Option<Self> {
-        let balancers: Vec<_> = platform.balancers().flat_map(Host::addresses).collect();
-        if balancers.is_empty() || platform.control_planes().count() < 2 {
-            return None;
-        }
-        if let Err(error) = nft(&hold::connections_from(&balancers, platform.network.api_port)) {
-            cli::warn(format!("new connections are not diverted, so requests may fail: {error}"));
-            return None;
-        }
-        std::thread::sleep(DRAIN_TIME);
-        Some(Self)
+/// Diverts new connections, and returns when the API server may stop; `None` if nothing was diverted.
+///
+/// The rules expire within seconds. Dropping the guard removes their table.
+pub(crate) fn start(platform: &Platform) -> Option<DropGuard<(), fn(())>> {
+    let balancers: Vec<_> = platform.balancers().flat_map(Host::addresses).collect();
+    if balancers.is_empty() || platform.control_planes().count() < 2 {
+        return None;
     }
-}
+    if let Err(error) = nft(&hold::connections_from(&balancers, platform.network.api_port)) {
+        cli::warn(format!("new connections are not diverted, so requests may fail: {error}"));
+        return None;
+    }
 
-impl Drop for Diversion {
-    fn drop(&mut self) {
+    std::thread::sleep(DRAIN_TIME);
+    Some(DropGuard::new((), |()| {
         let _ = nft(hold::RELEASE);
-    }
+    }))
 }
 
 fn nft(commands: &str) -> Result<()> {

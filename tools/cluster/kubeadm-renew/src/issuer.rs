@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error};
 use kubeadm::{ADMIN_CONF, OfflineConfig};
 use kubeadm_node::Node;
+use records::host_files::RENEW_DIR;
 
 use crate::certificates::{DueCertificate, read_leaf};
-use crate::marks::STATE_DIR;
 
 const KUBEADM_TIMEOUT: Duration = Duration::from_mins(2);
 const API_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ impl<'a> Issuer<'a> {
     pub(crate) fn new(node: &'a Node, program: &'a Path) -> cli::Result<Self> {
         let api_certificate = read_leaf(node, &node.pki_path("apiserver.crt"))?;
         let config = OfflineConfig { node_name: &node.host.name, api_certificate: api_certificate.as_ref() };
-        let offline_config = format!("{STATE_DIR}/kubeadm.yaml");
+        let offline_config = format!("{RENEW_DIR}/kubeadm.yaml");
         node.write(
             &offline_config,
             config.render(&node.root).context("configuring kubeadm")?.as_bytes(),
@@ -75,8 +75,8 @@ impl<'a> Issuer<'a> {
 
     /// Creates the CAs and a key for tokens, with the cluster's algorithm. Returns their directory.
     pub(crate) fn create_authority(&self) -> cli::Result<String> {
-        let directory = format!("{STATE_DIR}/new");
-        let config = format!("{STATE_DIR}/new/kubeadm.yaml");
+        let directory = format!("{RENEW_DIR}/new");
+        let config = format!("{RENEW_DIR}/new/kubeadm.yaml");
 
         // kubeadm would keep the files of an interrupted run.
         std::fs::remove_dir_all(self.node.root.path(&directory)).ok();

@@ -1,7 +1,5 @@
 //! The marks of work that the node's files alone would not show to be unfinished.
 
-/// The directory of the marks, and of kubeadm's offline configuration.
-pub(crate) const STATE_DIR: &str = "/var/lib/bareplane/renew";
 /// Exists until the kubelet has been restarted.
 pub(crate) const RESTART_KUBELET: &str = "/var/lib/bareplane/renew/restart-kubelet";
 /// Exists until a run with `--only-expired` has ended.
