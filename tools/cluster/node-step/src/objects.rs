@@ -9,6 +9,11 @@ use serde::de::DeserializeOwned;
 use crate::step::{Result, Step, failure, text, with_retries};
 
 const MAX_DIFF_LINES: usize = 200;
+/// The starts of the lines of `kubectl diff` that tell the user nothing.
+const DIFF_NOISE: [&str; 4] = ["diff -u", "--- ", "-  generation: ", "+  generation: "];
+/// The messages of `kubectl get` after which its reply is still complete. An object whose definition is missing does
+/// not exist either.
+const HARMLESS_MESSAGES: [&str; 3] = ["no matches for kind", "ensure CRDs", "Warning:"];
 
 /// The reply of `kubectl get -f`.
 #[derive(Deserialize)]
@@ -34,8 +39,22 @@ pub(crate) struct Object {
     api_version: String,
     kind: String,
     pub(crate) metadata: Metadata,
+    /// Unparsed, because the `spec` of a custom resource may have any form.
     #[serde(default)]
     spec: serde_json::Value,
+}
+
+/// The `spec` of a `DaemonSet` or a `StatefulSet`.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct WorkloadSpec {
+    update_strategy: UpdateStrategy,
+}
+
+#[derive(Deserialize)]
+struct UpdateStrategy {
+    #[serde(rename = "type")]
+    kind: String,
 }
 
 #[derive(Deserialize)]
@@ -56,16 +75,19 @@ struct ManagedFields {
 }
 
 impl Object {
+    /// Returns kubectl's name for its type: `KIND.GROUP`, or only the kind in the core group.
     pub(crate) fn resource(&self) -> String {
-        self.api_version
-            .split_once('/')
-            .map_or(self.kind.clone(), |(group, _)| format!("{}.{group}", self.kind))
+        match self.api_version.split_once('/') {
+            Some((group, _version)) => format!("{}.{group}", self.kind),
+            None => self.kind.clone(),
+        }
     }
 
     pub(crate) fn namespace(&self) -> &str {
         self.metadata.namespace.as_deref().unwrap_or("default")
     }
 
+    /// Returns `RESOURCE NAMESPACE NAME`, by which the functions of this module identify an object.
     pub(crate) fn line(&self) -> String {
         format!("{} {} {}", self.resource(), self.namespace(), self.metadata.name)
     }
@@ -82,19 +104,25 @@ impl Object {
 
     /// Returns kubectl's words that wait until it is ready, if it can be waited for.
     pub(crate) fn readiness(&self) -> Option<Vec<&str>> {
+        if self.is_updated_only_on_deletion() {
+            return None;
+        }
+
         match self.resource().as_str() {
-            _ if self.spec["updateStrategy"]["type"] == "OnDelete" => None,
             "Deployment.apps" | "StatefulSet.apps" | "DaemonSet.apps" => Some(vec!["rollout", "status"]),
             "Job.batch" => Some(vec!["wait", "--for", "condition=Complete"]),
             "CustomResourceDefinition.apiextensions.k8s.io" => {
                 Some(vec!["wait", "--for", "condition=Established"])
             }
-            _ => self
-                .metadata
-                .annotations
-                .get("bareplane/wait-for")
-                .map(|condition| vec!["wait", "--for", condition]),
+            _ => {
+                let condition = self.annotation("bareplane/wait-for")?;
+                Some(vec!["wait", "--for", condition])
+            }
         }
+    }
+
+    fn is_updated_only_on_deletion(&self) -> bool {
+        WorkloadSpec::deserialize(&self.spec).is_ok_and(|spec| spec.update_strategy.kind == "OnDelete")
     }
 }
 
@@ -103,7 +131,11 @@ pub(crate) fn parse<T: DeserializeOwned>(reply: &str) -> cli::Result<T> {
 }
 
 fn parse_objects(reply: &str) -> cli::Result<Vec<Object>> {
-    if reply.trim().is_empty() { Ok(Vec::new()) } else { Ok(parse::<Objects>(reply)?.into_list()) }
+    // With --ignore-not-found, kubectl prints nothing if no object exists.
+    if reply.trim().is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(parse::<Objects>(reply)?.into_list())
 }
 
 /// Returns those of a manifest's objects that the cluster has.
@@ -115,15 +147,18 @@ pub(crate) fn existing(step: &Step, manifest: &str) -> cli::Result<Vec<Object>> 
     let words = ["kubectl", "get", "-f", "-", "--ignore-not-found", "--show-managed-fields", "-o", "json"];
     let reply = with_retries(|| {
         let output = step.run(&words, manifest)?;
-        // An object whose definition is missing does not exist either.
-        let is_harmless = |line: &str| {
-            ["no matches for kind", "ensure CRDs", "Warning:"].iter().any(|it| line.contains(it))
-        };
-        let errors = text(&output.stderr);
-        let is_complete = output.exit.success() || (!errors.is_empty() && errors.lines().all(is_harmless));
-        if is_complete { Ok(text(&output.stdout)) } else { Err(failure(&words, &output)) }
+        if output.exit.success() || has_only_harmless_messages(&text(&output.stderr)) {
+            Ok(text(&output.stdout))
+        } else {
+            Err(failure(&words, &output))
+        }
     })?;
     parse_objects(&reply)
+}
+
+fn has_only_harmless_messages(stderr: &str) -> bool {
+    let is_harmless = |line: &str| HARMLESS_MESSAGES.iter().any(|message| line.contains(message));
+    !stderr.is_empty() && stderr.lines().all(is_harmless)
 }
 
 /// As [`existing`], with a line for each object.
@@ -134,16 +169,18 @@ pub(crate) fn existing_lines(step: &Step, manifest: &str) -> cli::Result<BTreeSe
 /// Returns the resource, the namespace and the name in an object's line.
 pub(crate) fn split(line: &str) -> [&str; 3] {
     let mut words = line.splitn(3, ' ');
-    [(); 3].map(|()| words.next().unwrap_or_default())
+    std::array::from_fn(|_| words.next().unwrap_or_default())
 }
 
+/// Returns the kind in an object's line.
 pub(crate) fn kind(line: &str) -> &str {
     line.split(['.', ' ']).next().unwrap_or_default()
 }
 
 /// Returns `kind/name`, by which the user names an object.
 pub(crate) fn label(line: &str) -> String {
-    format!("{}/{}", kind(line).to_lowercase(), split(line)[2])
+    let [_, _, name] = split(line);
+    format!("{}/{name}", kind(line).to_lowercase())
 }
 
 /// Runs kubectl on the object of a line. The reply is empty if its definition is gone, and the object with it.
@@ -159,11 +196,13 @@ pub(crate) fn on_object(step: &Step, line: &str, command: &[&str], operands: &[&
 /// Returns the object of a line; `None` if the cluster lacks it.
 pub(crate) fn fetch(step: &Step, line: &str) -> cli::Result<Option<Object>> {
     let get = ["get", "--ignore-not-found", "--show-managed-fields", "-o", "json"];
-    Ok(parse_objects(&with_retries(|| on_object(step, line, &get, &[]))?)?.pop())
+    let reply = with_retries(|| on_object(step, line, &get, &[]))?;
+    Ok(parse_objects(&reply)?.pop())
 }
 
 pub(crate) fn annotate(step: &Step, line: &str, annotations: &[&str]) -> Result {
-    Ok(on_object(step, line, &["annotate", "--overwrite"], annotations).map(drop)?)
+    on_object(step, line, &["annotate", "--overwrite"], annotations)?;
+    Ok(())
 }
 
 /// Makes this the namespace of objects that name none. With `--namespace`, kubectl would refuse those that name
@@ -176,6 +215,7 @@ pub(crate) fn lines(text: &str) -> BTreeSet<String> {
     text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
 }
 
+/// Whether a manifest has more than comments and separators.
 pub(crate) fn has_objects(manifest: &str) -> bool {
     manifest
         .lines()
@@ -185,19 +225,20 @@ pub(crate) fn has_objects(manifest: &str) -> bool {
 
 /// Shortens the output of `kubectl diff`, which masks the values of Secrets, and drops its temporary paths.
 pub(crate) fn condense(diff: &str) -> String {
-    let is_noise = |line: &&str| {
-        ["diff -u", "--- ", "-  generation: ", "+  generation: "].iter().any(|it| line.starts_with(it))
-    };
-    let lines = diff.lines().filter(|line| !is_noise(line)).take(MAX_DIFF_LINES);
-
-    lines
-        .map(|line| {
-            match line.strip_prefix("+++ ").and_then(|it| it.split('\t').next()?.rsplit('/').next()) {
-                Some(object) => format!("+++ {object}\n"),
-                None => format!("{line}\n"),
-            }
+    diff.lines()
+        .filter(|line| !DIFF_NOISE.iter().any(|start| line.starts_with(start)))
+        .take(MAX_DIFF_LINES)
+        .map(|line| match diffed_object(line) {
+            Some(object) => format!("+++ {object}\n"),
+            None => format!("{line}\n"),
         })
         .collect()
+}
+
+/// Returns the object in a line `+++ DIRECTORY/OBJECT<tab>TIME`.
+fn diffed_object(line: &str) -> Option<&str> {
+    let path = line.strip_prefix("+++ ")?.split('\t').next()?;
+    path.rsplit('/').next()
 }
 
 #[cfg(test)]
@@ -227,5 +268,13 @@ mod tests {
         };
         assert_eq!(object("RollingUpdate").line(), "DaemonSet.apps default a");
         assert!(object("RollingUpdate").readiness().is_some() && object("OnDelete").readiness().is_none());
+    }
+
+    #[test]
+    fn a_custom_resource_may_have_an_update_strategy_of_another_form() {
+        let metadata = json!({"name": "a", "annotations": {"bareplane/wait-for": "condition=Ready"}});
+        let object = json!({"kind": "Database", "metadata": metadata, "spec": {"updateStrategy": "Smart"}});
+        let object: Object = parse(&object.to_string()).unwrap();
+        assert_eq!(object.readiness(), Some(vec!["wait", "--for", "condition=Ready"]));
     }
 }
