@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use cluster_records::volumes::{NodeReport, REPORT};
-use kubernetes::{Client, Node, ObjectMeta, PersistentVolume, Result};
+use kubernetes::{Client, Node, ObjectMeta, PersistentVolume, Result, Taint};
 use platform::Platform;
 use records::NextStep;
 use serde::Deserialize;
@@ -12,6 +12,39 @@ use serde_json::{Value, json};
 /// With this taint, Kubernetes detaches a node's volumes at once, instead of waiting six minutes for its kubelet.
 const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 const TAINT_VALUE: &str = "node-replace";
+
+/// A `VolumeAttachment`.
+#[derive(Deserialize)]
+struct Attachment {
+    metadata: ObjectMeta,
+    spec: AttachmentSpec,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct AttachmentSpec {
+    node_name: String,
+}
+
+/// The parts of a `Node` that a patch of its taints needs.
+#[derive(Deserialize)]
+struct TaintedNode {
+    metadata: VersionMetadata,
+    #[serde(default)]
+    spec: TaintedNodeSpec,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct VersionMetadata {
+    resource_version: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+struct TaintedNodeSpec {
+    /// Unparsed, because a patch replaces the list, and so needs all fields of the other taints.
+    taints: Option<Vec<Value>>,
+}
 
 /// Returns the claims whose data is on the node's own disks.
 pub(crate) fn local_claims(api: &Client, node: &Node, deadline: Instant) -> Result<Vec<ObjectMeta>> {
@@ -27,17 +60,21 @@ pub(crate) fn claim_target(claim: &ObjectMeta) -> String {
 pub(crate) fn delete_claim(api: &Client, claim: &ObjectMeta, deadline: Instant) -> Result<bool> {
     let path = format!("/api/v1/namespaces/{}/persistentvolumeclaims/{}", claim.namespace, claim.name);
     match api.delete(&path, &claim.uid, None, deadline) {
-        Err(error) if error.is_not_found() || error.code() == "conflict" => Ok(false),
-        result => result.map(|()| true),
+        Ok(()) => Ok(true),
+        // With 409, the claim of this name has another UID.
+        Err(kubernetes::Error::Api { status: 404 | 409, .. }) => Ok(false),
+        Err(error) => Err(error),
     }
 }
 
 /// Whether the node has reported a backup of the claim. Its pod should then not start without that data.
 pub(crate) fn has_backup(platform: &Platform, node: &Node, claim: &ObjectMeta) -> bool {
-    let report =
-        node.metadata.annotations.get(REPORT).and_then(|text| NodeReport::parse(text)).unwrap_or_default();
-    platform.offsite().is_some()
-        && report.claims.get(&claim.uid).is_some_and(|attempt| attempt.saved_at.is_some())
+    if platform.offsite().is_none() {
+        return false;
+    }
+    let Some(annotation) = node.metadata.annotations.get(REPORT) else { return false };
+    let report = NodeReport::parse(annotation).unwrap_or_default();
+    report.claims.get(&claim.uid).is_some_and(|attempt| attempt.saved_at.is_some())
 }
 
 /// Returns the step that brings the claims with a backup to other nodes.
@@ -66,17 +103,6 @@ pub(crate) fn next_step(claim: &ObjectMeta, node: &str) -> NextStep {
 
 /// Whether a network volume is attached to the node, and not yet being detached.
 pub(crate) fn has_attachments(api: &Client, node: &str, deadline: Instant) -> Result<bool> {
-    #[derive(Deserialize)]
-    struct Attachment {
-        metadata: ObjectMeta,
-        spec: AttachmentSpec,
-    }
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct AttachmentSpec {
-        node_name: String,
-    }
-
     let attachments: Vec<Attachment> = api.list("/apis/storage.k8s.io/v1/volumeattachments", "", deadline)?;
     Ok(attachments
         .iter()
@@ -86,20 +112,31 @@ pub(crate) fn has_attachments(api: &Client, node: &str, deadline: Instant) -> Re
 /// Adds or removes the taint. One that the user has set stays.
 pub(crate) fn set_out_of_service(api: &Client, node: &Node, is_set: bool, deadline: Instant) -> Result<()> {
     let existing = node.spec.taints.iter().find(|taint| taint.key == OUT_OF_SERVICE);
-    if existing.map_or(!is_set, |taint| is_set || taint.value != TAINT_VALUE) {
+    let needs_change = match existing {
+        None => is_set,
+        Some(taint) => !is_set && taint.value == TAINT_VALUE,
+    };
+    if !needs_change {
         return Ok(());
     }
 
-    // The patch replaces the list, so it needs all fields of the other taints.
     let path = Node::path(&node.metadata.name);
-    let current: Value = api.get(&path, deadline)?;
-    let mut taints = current["spec"]["taints"].as_array().cloned().unwrap_or_default();
-    taints.retain(|taint| taint["key"] != OUT_OF_SERVICE);
+    let current: TaintedNode = api.get(&path, deadline)?;
+    let mut taints = current.spec.taints.unwrap_or_default();
+    taints.retain(|taint| !is_out_of_service(taint));
     if is_set {
         taints.push(json!({"key": OUT_OF_SERVICE, "value": TAINT_VALUE, "effect": "NoExecute"}));
     }
 
-    let metadata =
-        json!({"uid": node.metadata.uid, "resourceVersion": current["metadata"]["resourceVersion"]});
-    api.patch::<Node>(&path, &json!({"metadata": metadata, "spec": {"taints": taints}}), deadline).map(drop)
+    // With the UID and the version, the patch fails if the node was replaced or changed meanwhile.
+    let patch = json!({
+        "metadata": {"uid": node.metadata.uid, "resourceVersion": current.metadata.resource_version},
+        "spec": {"taints": taints},
+    });
+    api.patch::<Node>(&path, &patch, deadline)?;
+    Ok(())
+}
+
+fn is_out_of_service(taint: &Value) -> bool {
+    Taint::deserialize(taint).is_ok_and(|taint| taint.key == OUT_OF_SERVICE)
 }
