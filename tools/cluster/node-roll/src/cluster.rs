@@ -75,7 +75,7 @@ impl<'a> Cluster<'a> {
     }
 
     pub(crate) fn call<T: DeserializeOwned>(&self, host: &str, request: &Request) -> Result<T> {
-        let reply = self.transport.call(host, request).map_err(|failure| failure.within(host))?;
+        let reply = self.transport.call(host, request).map_err(|failure| failure.on_host(host))?;
         Ok(serde_json::from_value(reply).invalid(format!("{host}: reading the agent's reply"))?)
     }
 

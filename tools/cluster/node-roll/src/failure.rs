@@ -25,6 +25,17 @@ pub(crate) enum Kind {
     Unavailable,
 }
 
+/// Where a failure comes from.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A request to the host of this name.
+    Host(String),
+    /// A guard, which has refused for this reason.
+    Guard(String),
+    #[default]
+    Other,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Failure {
     pub(crate) kind: Kind,
@@ -32,11 +43,14 @@ pub(crate) struct Failure {
     pub(crate) code: String,
     pub(crate) message: String,
     pub(crate) hint: Option<String>,
+    /// Only the operator's side sets this, so it is not part of the protocol.
+    #[serde(skip)]
+    pub(crate) origin: Origin,
 }
 
 impl Failure {
     pub(crate) fn new(kind: Kind, code: &str, message: impl Into<String>) -> Self {
-        Self { kind, code: code.to_owned(), message: message.into(), hint: None }
+        Self { kind, code: code.to_owned(), message: message.into(), hint: None, origin: Origin::Other }
     }
 
     pub(crate) fn unavailable(code: &str, message: impl Into<String>) -> Self {
@@ -48,14 +62,27 @@ impl Failure {
         Self { hint: self.hint.or_else(|| Some(hint.into())), ..self }
     }
 
-    /// Puts `context` before the message.
+    /// Makes this the failure of a larger step, and puts `context` before the message.
     pub(crate) fn within(self, context: &str) -> Self {
-        Self { message: format!("{context}: {}", self.message), ..self }
+        Self { message: format!("{context}: {}", self.message), origin: Origin::Other, ..self }
+    }
+
+    /// Makes this the failure of a request to `host`, and puts that name before the message.
+    pub(crate) fn on_host(self, host: &str) -> Self {
+        Self { origin: Origin::Host(host.to_owned()), ..self.within(host) }
     }
 
     /// Whether the failure is that of a request to this host.
     pub(crate) fn is_from(&self, host: &str) -> bool {
-        self.message.split(": ").next() == Some(host)
+        matches!(&self.origin, Origin::Host(name) if name == host)
+    }
+
+    /// Returns a guard's reason for its refusal, or else the message.
+    pub(crate) fn reason(&self) -> &str {
+        match &self.origin {
+            Origin::Guard(reason) => reason,
+            Origin::Host(_) | Origin::Other => &self.message,
+        }
     }
 
     /// Reports the failure as the command's result.
@@ -92,6 +119,27 @@ impl From<Error> for Failure {
 impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         let failure = Self::new(Kind::Refused, refusal.code, format!("refused: {}", refusal.reason));
-        Self { hint: refusal.hint.map(str::to_owned), ..failure }
+        Self { hint: refusal.hint.map(str::to_owned), origin: Origin::Guard(refusal.reason), ..failure }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_is_from_a_host_only_if_a_request_to_it_failed() {
+        let failure = Failure::unavailable(UNREACHABLE, "w2: no route").on_host("w1");
+        assert_eq!(failure.message, "w1: w2: no route");
+        assert!(failure.is_from("w1") && !failure.is_from("w2"));
+        assert!(!failure.within("writing the journal").is_from("w1"));
+        assert!(!Failure::unavailable(UNREACHABLE, "w1: no route").is_from("w1"));
+    }
+
+    #[test]
+    fn a_refusal_keeps_its_reason() {
+        let failure = Failure::from(Refusal::guard("no API server is ready"));
+        assert_eq!(failure.message, "refused: no API server is ready");
+        assert_eq!(failure.reason(), "no API server is ready");
     }
 }

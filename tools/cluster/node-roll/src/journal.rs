@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use records::host_files::RollJournal;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::{AdminState, ServerName};
@@ -12,37 +13,17 @@ use crate::workload::Baseline;
 /// The newest journal format that this release reads.
 pub(crate) const FORMAT_VERSION: u64 = 1;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Journal {
-    pub(crate) version: u64,
-    /// The number of the run that wrote this copy. Each run has a higher one than all before.
-    pub(crate) epoch: u64,
-    /// The number of the write.
-    pub(crate) sequence: u64,
-    pub(crate) cluster: String,
-    /// The name of the operation.
-    pub(crate) name: String,
-    /// A hash of the step and its input. `done` is valid only for the same.
-    pub(crate) fingerprint: String,
-    pub(crate) started_at: String,
-    pub(crate) is_finished: bool,
-    pub(crate) done: Vec<String>,
-    /// The hosts whose turn has not ended.
-    pub(crate) active: BTreeMap<String, Progress>,
-    /// The code of the last failure, until a turn ends.
-    #[serde(default)]
-    pub(crate) error: Option<String>,
+/// The journal with the progress of each host, which other commands do not read.
+pub(crate) type Journal = RollJournal<Progress>;
+
+/// Returns the hosts that do not serve yet.
+pub(crate) fn out_of_service(journal: &Journal) -> Vec<String> {
+    journal.active.iter().filter(|(_, progress)| !progress.is_back).map(|(name, _)| name.clone()).collect()
 }
 
-impl Journal {
-    pub(crate) fn out_of_service(&self) -> Vec<String> {
-        self.active.iter().filter(|(_, progress)| !progress.is_back).map(|(name, _)| name.clone()).collect()
-    }
-
-    /// Whether the operation is `name`, or a phase of it such as `NAME/workers` or `NAME-workers`.
-    pub(crate) fn belongs_to(&self, name: &str) -> bool {
-        self.name.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '-']))
-    }
+/// Whether the journal's operation is `name`, or a phase of it such as `NAME/workers` or `NAME-workers`.
+pub(crate) fn belongs_to(journal: &Journal, name: &str) -> bool {
+    journal.name.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '-']))
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -17,7 +17,7 @@ use records::{Rule, Severity};
 use crate::cluster::{Cluster, View};
 use crate::failure::{CHECK_FAILED, Failure, Kind, LOCKED, Result, STALLED, UNREACHABLE};
 use crate::guard::Guard;
-use crate::journal::{Journal, Stage};
+use crate::journal::{Journal, Stage, belongs_to, out_of_service};
 use crate::operation::{Operation, Reboot};
 use crate::program::{self, Programs};
 use crate::protocol::ApiRequest;
@@ -101,13 +101,13 @@ impl<'a> Roll<'a> {
     /// Prints a finding that tells whether a roll could start, or continue.
     pub(crate) fn guard(&self, name: Option<&str>) -> Result<Answer> {
         let reading = replicas::read(self.cluster)?;
-        let is_own = |journal: &Journal| name.is_none_or(|name| journal.belongs_to(name));
+        let is_own = |journal: &Journal| name.is_none_or(|name| belongs_to(journal, name));
         let result = self.check_start(&reading, is_own, &self.selected, None);
         let mut finding = GUARD_RULE.pass_if(&self.cluster.platform.cluster.name, result.is_ok());
         match &result {
             Ok(()) => {}
             Err(failure) if failure.kind == Kind::Refused || failure.code == LOCKED => {
-                failure.message.trim_start_matches("refused: ").clone_into(&mut finding.why);
+                failure.reason().clone_into(&mut finding.why);
                 finding.current = Some(failure.code.clone());
                 finding.fix.clone_from(&failure.hint);
             }
@@ -147,7 +147,7 @@ impl<'a> Roll<'a> {
     pub(crate) fn status(&self, name: Option<&str>) -> Result<Answer> {
         let reading = replicas::read(self.cluster)?;
         let journal =
-            reading.journal.as_ref().filter(|journal| name.is_none_or(|name| journal.belongs_to(name)));
+            reading.journal.as_ref().filter(|journal| name.is_none_or(|name| belongs_to(journal, name)));
         let state = match journal {
             None => RollState::None,
             Some(journal) if journal.is_finished => RollState::Finished,
@@ -162,7 +162,7 @@ impl<'a> Roll<'a> {
             started_at: journal.map(|journal| journal.started_at.clone()),
             holder: reading.holder.clone(),
             done: journal.map_or_default(|journal| journal.done.clone()),
-            out_of_service: journal.map_or_default(Journal::out_of_service),
+            out_of_service: journal.map_or_default(out_of_service),
             error: if state == RollState::Unfinished {
                 journal.and_then(|journal| journal.error.clone())
             } else {
@@ -218,7 +218,7 @@ impl<'a> Roll<'a> {
         if journal.is_finished {
             return Ok(Answer::Yes);
         }
-        if name.is_some_and(|name| !journal.belongs_to(name)) {
+        if name.is_some_and(|name| !belongs_to(&journal, name)) {
             return self.reporter.step(None, "guard", || Err(unfinished_refusal(&journal)));
         }
 
@@ -353,7 +353,7 @@ impl<'a> Roll<'a> {
             let view = view.take().unwrap_or_else(|| self.cluster.view(""));
             let batches = self.batches(hosts, &view);
             self.guard_for(&view).check_cluster(None)?;
-            for batch in batches.iter() {
+            for batch in &batches {
                 self.guard_for(&view).check_batch(batch)?;
             }
             Ok((batches, view))
@@ -462,7 +462,7 @@ fn is_node(host: &Host) -> bool {
 }
 
 fn unfinished_refusal(journal: &Journal) -> Failure {
-    let hosts = journal.out_of_service();
+    let hosts = out_of_service(journal);
     let detail =
         if hosts.is_empty() { String::new() } else { format!(", with {} out of service", hosts.join(", ")) };
     let reason = format!("the roll `{}` of {} is unfinished{detail}", journal.name, journal.started_at);

@@ -48,10 +48,14 @@ impl Transport for Sessions<'_> {
             return Err(Failure::new(Kind::Invalid, "invalid", "not a host of the platform document"));
         };
         let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
-        let open_session =
-            slot.take().and_then(|mut session| if session.is_open() { Some(session) } else { None });
-        let mut session =
-            open_session.map_or_else(|| Session::open(self.options, self.commands_dir, entry), Ok)?;
+        let mut session = if let Some(mut cached) = slot.take()
+            && cached.is_open()
+        {
+            cached
+        } else {
+            Session::open(self.options, self.commands_dir, entry)?
+        };
+
         let reply = session.call(request)?;
         *slot = Some(session);
         reply

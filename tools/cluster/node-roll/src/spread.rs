@@ -6,12 +6,11 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Context, Out};
 use kubernetes::{Client, Config, Node, Pod};
+use records::host_files::{CLUSTER_LOCK, ROLL_JOURNAL};
 use records::{Action, Change};
 
 use crate::journal::Journal;
 
-const CLUSTER_LOCK: &str = "/run/bareplane/cluster.lock";
-const JOURNAL: &str = "/var/lib/bareplane/node-roll/journal.json";
 /// A node that keeps failing gets no pods.
 const MIN_READY_TIME: Duration = Duration::from_secs(30);
 /// Listing all pods is costly, so it ends some time after a node's return.
@@ -59,14 +58,15 @@ pub(crate) fn run(out: &mut Out) -> cli::Result {
 
 /// A drain counts on the replicas that it has seen.
 fn is_operation_running() -> bool {
-    let journal = fs::read(JOURNAL).ok().and_then(|json| serde_json::from_slice::<Journal>(&json).ok());
+    let journal = fs::read(ROLL_JOURNAL).ok().and_then(|json| serde_json::from_slice::<Journal>(&json).ok());
     journal.is_some_and(|journal| !journal.is_finished)
         || File::open(CLUSTER_LOCK).is_ok_and(|lock| lock.try_lock_shared().is_err())
 }
 
 /// A node has no time of its uncordoning, so the end of the last roll counts as a return of all nodes.
 fn recently_returned(nodes: &[Node]) -> Vec<(&Node, SystemTime)> {
-    let rolled_at = fs::metadata(JOURNAL).and_then(|file| file.modified()).unwrap_or(SystemTime::UNIX_EPOCH);
+    let rolled_at =
+        fs::metadata(ROLL_JOURNAL).and_then(|file| file.modified()).unwrap_or(SystemTime::UNIX_EPOCH);
     nodes
         .iter()
         .filter(|node| !node.spec.unschedulable)

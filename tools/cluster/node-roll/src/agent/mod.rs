@@ -22,17 +22,14 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Answer, Context, Out};
 use files::Lock;
 use maintenance::JournalStore;
+use records::host_files::{HISTORY, ROLL_DIR, ROLL_HOLDER, ROLL_LOCK, RUN_DIR};
 use serde::Serialize;
 
 use crate::failure::{Failure, Kind, LOCKED, Result};
 use crate::journal::{FORMAT_VERSION, Journal};
 use crate::protocol::{self, BalancerRequest, LOCK_EXPIRY, Reply, Request, Stored};
 
-const RUN_DIR: &str = "run/bareplane";
-const JOURNAL_DIR: &str = "var/lib/bareplane/node-roll";
-const HISTORY_FILE: &str = "var/lib/bareplane/history.ndjson";
-const ROLL_LOCK: &str = "node-roll.lock";
-const STEP_LOCK: &str = "node-roll-step.lock";
+const STEP_LOCK: &str = "/run/bareplane/node-roll-step.lock";
 /// The time in which the agent of a run that has just ended releases the lock.
 const RELEASE_TIME: Duration = Duration::from_secs(2);
 /// The time for which a short request waits for the one of an earlier agent.
@@ -116,17 +113,22 @@ impl Agent {
         }
     }
 
+    /// Returns where a file of the host is below the agent's root directory.
+    fn path(&self, path: &str) -> PathBuf {
+        self.root.join(path.trim_start_matches('/'))
+    }
+
     fn create_run_dir(&self) -> Result {
-        let path = self.root.join(RUN_DIR);
+        let path = self.path(RUN_DIR);
         let result = DirBuilder::new().recursive(true).mode(0o755).create(&path);
         Ok(result.invalid(format!("creating {}", path.display())).map_err(|error| error.hint(ROOT_HINT))?)
     }
 
     /// Takes a lock; `None` if another process still holds it after `timeout`.
-    fn acquire(&self, name: &str, timeout: Duration) -> Result<Option<Lock>> {
+    fn acquire(&self, lock: &str, timeout: Duration) -> Result<Option<Lock>> {
         let deadline = Instant::now() + timeout;
         loop {
-            match Lock::acquire(&self.root.join(RUN_DIR).join(name)) {
+            match Lock::acquire(&self.path(lock)) {
                 Err(files::Error::Locked { .. }) if Instant::now() >= deadline => return Ok(None),
                 Err(files::Error::Locked { .. }) => thread::sleep(LOCK_POLL_INTERVAL),
                 result => return Ok(Some(result.invalid("locking").map_err(|error| error.hint(ROOT_HINT))?)),
@@ -148,12 +150,8 @@ impl Agent {
         }
     }
 
-    fn holder_path(&self) -> PathBuf {
-        self.root.join(RUN_DIR).join("node-roll.holder")
-    }
-
     fn stored_holder(&self) -> String {
-        fs::read_to_string(self.holder_path()).unwrap_or_default()
+        fs::read_to_string(self.path(ROLL_HOLDER)).unwrap_or_default()
     }
 
     fn lock_roll(&self, holder: &str) -> Result {
@@ -166,7 +164,7 @@ impl Agent {
                     Failure::unavailable(LOCKED, format!("another roll is running: {}", self.stored_holder()))
                         .or_hint("wait for it; if its machine is gone, the lock expires within a minute")
                 })?;
-                fs::write(self.holder_path(), holder).unavailable("naming the lock's holder")?;
+                fs::write(self.path(ROLL_HOLDER), holder).unavailable("naming the lock's holder")?;
                 *state = RollLock::Held(lock);
                 Ok(())
             }
@@ -174,7 +172,7 @@ impl Agent {
     }
 
     fn load_journal(&self) -> Result<Option<Journal>> {
-        let store = JournalStore::open(self.root.join(JOURNAL_DIR), false).context("opening the journal")?;
+        let store = JournalStore::open(self.path(ROLL_DIR), false).context("opening the journal")?;
         Ok(store.load(FORMAT_VERSION).context("reading the journal")?)
     }
 
@@ -196,11 +194,11 @@ impl Agent {
             return Err(Failure::new(Kind::Unavailable, LOCKED, "another run has taken the roll over"));
         }
 
-        let store = JournalStore::open(self.root.join(JOURNAL_DIR), true).context("opening the journal")?;
+        let store = JournalStore::open(self.path(ROLL_DIR), true).context("opening the journal")?;
         store.save(journal).context("saving")?;
         let has_just_finished = journal.is_finished && stored.is_some_and(|stored| !stored.is_finished);
         if has_just_finished && let Err(error) = self.append_history(journal) {
-            cli::warn(format!("writing /{HISTORY_FILE}: {error}"));
+            cli::warn(format!("writing {HISTORY}: {error}"));
         }
         Ok(())
     }
@@ -213,7 +211,7 @@ impl Agent {
             "tool": "node-roll",
             "changes": [format!("{} on {hosts}", journal.name)],
         });
-        let mut file = fs::OpenOptions::new().create(true).append(true).open(self.root.join(HISTORY_FILE))?;
+        let mut file = fs::OpenOptions::new().create(true).append(true).open(self.path(HISTORY))?;
         file.write_all(format!("{entry}\n").as_bytes())
     }
 }
