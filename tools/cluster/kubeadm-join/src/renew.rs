@@ -7,6 +7,7 @@ use clap::Args;
 use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use kubeadm::{CertificateKey, Credentials, ExtraConfig, InitOptions, Invocation, NodeRoot, Stage, Token};
 use plan_apply::RootArgs;
+use records::host_files::JOIN_CREDENTIALS;
 
 use crate::options::ConfigVersion;
 
@@ -19,7 +20,7 @@ const KUBEADM_TIMEOUT: Duration = Duration::from_mins(2);
 #[derive(Args)]
 pub(crate) struct RenewArgs {
     /// Write the credentials to FILE [default: where kubeadm-init saved the first ones]
-    #[arg(long, value_name = "FILE", default_value = "/var/lib/bareplane/kubeadm/credentials.json")]
+    #[arg(long, value_name = "FILE", default_value = JOIN_CREDENTIALS)]
     out: PathBuf,
     /// How long the token is valid, in whole hours
     #[arg(long, value_name = "TIME", default_value = "24h")]

@@ -7,6 +7,7 @@ use clap::Args;
 use cli::{Answer, Context, Error, HostPort, Input, Out};
 use files::Attributes;
 use kubeadm::{Credentials, Token, cluster_info};
+use records::host_files::JOIN_CREDENTIALS;
 use records::{Finding, Severity, Status};
 
 /// Size limit for an input file.
@@ -174,7 +175,7 @@ impl VerifyArgs {
 #[derive(Args)]
 pub(crate) struct StatusArgs {
     /// The credentials file
-    #[arg(long, value_name = "FILE", default_value = "/var/lib/bareplane/kubeadm/credentials.json")]
+    #[arg(long, value_name = "FILE", default_value = JOIN_CREDENTIALS)]
     credentials: PathBuf,
     /// Fail (status 1) if the credentials expire within this time
     #[arg(long, value_name = "TIME", default_value = "15m")]

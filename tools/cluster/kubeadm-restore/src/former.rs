@@ -5,13 +5,13 @@
 use cli::Context;
 use kubeadm::static_pod::{Manifest, StaticPod};
 use kubeadm_node::Node;
+use records::host_files::UPGRADE_PROGRESS;
 
 use crate::backup::Backup;
 use crate::guard::minor_version;
 
 const BACKUPS_DIR: &str = "/etc/kubernetes/tmp";
 const BACKUP_PREFIX: &str = "kubeadm-backup-manifests";
-const UNFINISHED_UPGRADE: &str = "/var/lib/bareplane/kubeadm/upgrade.json";
 const CONTEXT: &str = "looking for the former manifests";
 
 /// The manifests that a restore puts back. There are none unless the document has the version of the backup.
@@ -66,7 +66,7 @@ impl FormerManifests {
         let installed = node.root.versions(node.is_live).context("reading the node's versions")?;
         let wanted = node.host.kubernetes.as_ref().unwrap_or(&node.platform.cluster.kubernetes);
         former.needs_downgrade = !former.found.is_empty()
-            || node.root.path(UNFINISHED_UPGRADE).exists()
+            || node.root.path(UPGRADE_PROGRESS).exists()
             || installed.iter().any(|own| own.component == "kubelet" && own.version != *wanted);
         former.needs_downgrade &= node.has_static_pods();
         Ok(former)

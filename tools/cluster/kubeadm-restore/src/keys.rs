@@ -10,9 +10,8 @@ use kubeadm::OfflineConfig;
 use kubeadm::backup::ENCRYPTION_FLAG;
 use kubeadm::static_pod::StaticPod;
 use kubeadm_node::Node;
+use records::host_files::RESTORE_DIR;
 use serde_json::json;
-
-use crate::state::STATE_DIR;
 
 const CA_NAMES: [&str; 3] = ["ca", "front-proxy-ca", "etcd/ca"];
 /// The certificates that each control plane has for itself: their base names, and their phases in kubeadm.
@@ -124,7 +123,7 @@ pub(crate) fn issue_certificate(
     let saved = saved.and_then(|file| pki::x509::parse_certificates(&file.content).ok()?.into_iter().next());
     let node_name = node.etcd.as_ref().and_then(|etcd| etcd.flag("--name")).unwrap_or(&node.host.name);
     let config = OfflineConfig { node_name, api_certificate: saved.as_ref() }.render(&node.root);
-    let config_path = format!("{STATE_DIR}/kubeadm.yaml");
+    let config_path = format!("{RESTORE_DIR}/kubeadm.yaml");
     node.write(&config_path, config.context("configuring kubeadm")?.as_bytes(), 0o600)?;
     for ending in ["crt", "key"] {
         node.remove(&format!("{path}.{ending}"))?;

@@ -116,12 +116,13 @@ use cli::{Answer, Error, Input, Out};
 use cluster_records::EtcdRestore;
 use kubeadm_node::Node;
 use platform::Role;
+use records::host_files::RESTORE_DIR;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
 use crate::former::FormerManifests;
 use crate::phases::Run;
-use crate::state::{Phase, STATE_DIR};
+use crate::state::Phase;
 
 const TEST_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(15);
 
@@ -253,7 +254,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
 
             let _lock = node.lock(Instant::now() + **timeout)?;
-            node.create_private_dir(STATE_DIR)?;
+            node.create_private_dir(RESTORE_DIR)?;
             let former = FormerManifests::adopt(&mut node, &backup)?;
             let tools =
                 phases::Tools { etcdutl: etcdutl.as_deref(), kubeadm, deadline: Instant::now() + **timeout };

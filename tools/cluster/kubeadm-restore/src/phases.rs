@@ -11,13 +11,14 @@ use kubeadm::static_pod::{self, StaticPod};
 use kubeadm_node::{Node, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use records::host_files::RESTORE_DIR;
 use records::{Action, Change, NextStep};
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
 use crate::data::DataDir;
 use crate::former::{self, FormerManifests};
-use crate::state::{Phase, STATE_DIR, STATE_PATH, State};
+use crate::state::{Phase, STATE_PATH, State};
 use crate::{guard, keys, survey};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -113,7 +114,7 @@ impl<'a> Run<'a> {
     }
 
     fn saved_dir(&self) -> String {
-        format!("{STATE_DIR}/before-{}", self.restore.id)
+        format!("{RESTORE_DIR}/before-{}", self.restore.id)
     }
 
     pub(crate) fn apply(mut self, until: Phase, tools: &Tools, out: &mut Out) -> cli::Result {

@@ -13,6 +13,7 @@ use archive::backup::Archive;
 use cli::{Context, Error, Out, StepReporter};
 use kubeadm_node::{Node, poll};
 use nix::sched::{CloneFlags, unshare};
+use records::host_files::RESTORE_TEST_DIR;
 use records::{Finding, Rule, Severity, Status};
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -20,7 +21,6 @@ use serde_json::json;
 use crate::backup::Backup;
 use crate::image::{self, MountedImage, run_program};
 
-const SCRATCH_DIR: &str = "/var/lib/bareplane/restore-test";
 const ETCD_URL: &str = "http://127.0.0.1:2379";
 /// Nothing else can reach the server.
 const TOKEN: &str = "restore-test";
@@ -66,7 +66,7 @@ impl Drop for Server {
 }
 
 fn scratch(name: &str) -> String {
-    format!("{SCRATCH_DIR}/{name}")
+    format!("{RESTORE_TEST_DIR}/{name}")
 }
 
 pub(crate) fn run(node: &Node, backup: &Backup, deadline: Instant, out: &mut Out) -> cli::Result {
@@ -77,10 +77,10 @@ pub(crate) fn run(node: &Node, backup: &Backup, deadline: Instant, out: &mut Out
     })?;
 
     // A killed run leaves the directory behind.
-    fs::remove_dir_all(SCRATCH_DIR).ok();
-    node.create_private_dir(SCRATCH_DIR)?;
+    fs::remove_dir_all(RESTORE_TEST_DIR).ok();
+    node.create_private_dir(RESTORE_TEST_DIR)?;
     let finding = rehearse(node, backup, archive, deadline, &mut StepReporter::new(out));
-    fs::remove_dir_all(SCRATCH_DIR).context(format!("removing {SCRATCH_DIR}"))?;
+    fs::remove_dir_all(RESTORE_TEST_DIR).context(format!("removing {RESTORE_TEST_DIR}"))?;
     out.emit_findings([finding?])
 }
 
@@ -180,7 +180,7 @@ fn api_server_args(node: &Node, archive: &Archive) -> cli::Result<Vec<String>> {
     let mut args = vec![
         format!("--etcd-servers={ETCD_URL}"),
         // The backup's own certificate may have expired.
-        format!("--cert-dir={SCRATCH_DIR}"),
+        format!("--cert-dir={RESTORE_TEST_DIR}"),
         format!("--token-auth-file={}", scratch("tokens")),
         format!("--service-account-key-file={key}"),
         format!("--service-account-signing-key-file={key}"),

@@ -4,7 +4,6 @@ use cli::Context;
 use kubeadm_node::Node;
 use serde::{Deserialize, Serialize};
 
-pub(crate) const STATE_DIR: &str = "/var/lib/bareplane/restore";
 pub(crate) const STATE_PATH: &str = "/var/lib/bareplane/restore/state.json";
 
 /// The point that a restore has reached on one host.

@@ -13,6 +13,7 @@ use kubeadm::static_pod::{PodError, StaticPod};
 use kubeadm::{Addon, Invocation, KUBELET_INSTANCE_CONFIG, RunError};
 use kubeadm_node::poll;
 use process::StopSignal;
+use records::host_files::UPGRADE_PROGRESS;
 use serde_json::json;
 
 use crate::cluster::Cluster;
@@ -361,7 +362,7 @@ impl Kubeadm<'_> {
         let modified = |file: &str, extension: &str| {
             modified_at(&self.node.root.path(&format!("/etc/kubernetes/pki/{file}.{extension}")))
         };
-        let started_at = modified_at(&self.node.root.path(crate::progress::PATH));
+        let started_at = modified_at(&self.node.root.path(UPGRADE_PROGRESS));
         for (name, file) in CERTIFICATES {
             if modified(file, "key") > modified(file, "crt").max(started_at) {
                 let invocation = self.invocation(&["certs", "renew", name])?;

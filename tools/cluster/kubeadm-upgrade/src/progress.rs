@@ -2,11 +2,10 @@
 
 use cli::Context;
 use kubeadm::NodeRoot;
+use records::host_files::UPGRADE_PROGRESS;
 use serde::{Deserialize, Serialize};
 
 use crate::work::Phase;
-
-pub(crate) const PATH: &str = "/var/lib/bareplane/kubeadm/upgrade.json";
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -35,14 +34,14 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn load(root: &NodeRoot) -> cli::Result<Option<Self>> {
-        root.load_state(PATH).context("reading the progress")
+        root.load_state(UPGRADE_PROGRESS).context("reading the progress")
     }
 
     pub(crate) fn store(&self, root: &NodeRoot) -> cli::Result<()> {
-        root.store_state(PATH, self).context("recording the progress")
+        root.store_state(UPGRADE_PROGRESS, self).context("recording the progress")
     }
 
     pub(crate) fn remove(root: &NodeRoot) -> cli::Result<()> {
-        files::remove(&root.path(PATH)).context(format!("removing {PATH}"))
+        files::remove(&root.path(UPGRADE_PROGRESS)).context(format!("removing {UPGRADE_PROGRESS}"))
     }
 }

@@ -4,11 +4,12 @@ use clap::ValueEnum;
 use cli::Context;
 use kubeadm::static_pod::StaticPod;
 use platform::{Host, Platform};
+use records::host_files::UPGRADE_PROGRESS;
 use records::{Action, Change};
 use serde::{Deserialize, Serialize};
 
 use crate::installation::{NodeState, Tools};
-use crate::progress::{self, Progress};
+use crate::progress::Progress;
 use crate::skew;
 use crate::versions::{self, Version};
 
@@ -157,7 +158,7 @@ impl Work {
         }
 
         if changes.is_empty() {
-            changes.push(change(host, progress::PATH.into(), Action::Update, None));
+            changes.push(change(host, UPGRADE_PROGRESS.into(), Action::Update, None));
         }
         changes
     }

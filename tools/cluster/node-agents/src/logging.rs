@@ -2,6 +2,7 @@
 
 use cli::Context;
 use platform::Role;
+use records::host_files::SHIPPER_DIR;
 
 use crate::section::{Section, Setting};
 use crate::sources::{SHIPPER_CA, SHIPPER_SECRET};
@@ -26,7 +27,6 @@ const PATHS: [&str; 9] = [
     BOOT_DROP_IN,
 ];
 
-const STATE_DIR: &str = "/var/lib/bareplane/shipper";
 const RESTART: &str =
     "StateDirectory=bareplane/shipper\nStateDirectoryMode=0700\nRestart=always\nRestartSec=10\n";
 /// The kubelet may list the pods of its own node, and no others.
@@ -42,10 +42,10 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let masks = Masks::new(&logging.masks)?;
     let shipper = |source: &str, command: &str, filters: &str, operands: &[&str]| {
         let (variables, ship) = ship_command(setting, has_ca, source);
-        let state = format!("--state={STATE_DIR}/{source}");
+        let state = format!("--state={SHIPPER_DIR}/{source}");
         let program = setting.tool(command);
         let into = format!("{filters}{ship}");
-        let metrics = format!("--metrics={STATE_DIR}/{source}.prom");
+        let metrics = format!("--metrics={SHIPPER_DIR}/{source}.prom");
         let limit = logging.max_spool_bytes.as_ref().map(|size| format!("--max-spool-bytes={size}"));
         let mut words = vec![program.as_str(), "-q", &state, &metrics, "--roll-age=2s"];
         words.extend(limit.as_deref().into_iter().chain(["--into", &into]).chain(operands.iter().copied()));
@@ -58,10 +58,10 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
 
     let mut units = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
     if logging.image.is_none() && (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker)) {
-        let pods = format!("{STATE_DIR}/known-pods");
+        let pods = format!("{SHIPPER_DIR}/known-pods");
         let exclusion = if logging.exclude_annotated { " --exclude-annotated" } else { "" };
         let filters = format!(
-            "log-parse -q --checkpoint {STATE_DIR}/parsed --pods {pods}{} | kube-enrich -q --kubeconfig {KUBECONFIG} \
+            "log-parse -q --checkpoint {SHIPPER_DIR}/parsed --pods {pods}{} | kube-enrich -q --kubeconfig {KUBECONFIG} \
              --node \"$NODE\" --state {pods}{exclusion} | ",
             masks.shell_options
         );
@@ -93,7 +93,8 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     if let Some(path) = platform.shipped_audit_log()
         && host.has_role(Role::ControlPlane)
     {
-        let filters = format!("log-parse -q --checkpoint {STATE_DIR}/parsed-audit{} | ", masks.shell_options);
+        let filters =
+            format!("log-parse -q --checkpoint {SHIPPER_DIR}/parsed-audit{} | ", masks.shell_options);
         let settings = shipper("audit", "log-tail", &filters, &["--host", &host.name, path]);
         section.add(AUDIT_SERVICE, service("Ship the audit log", &(masks.variables + &settings)));
         units.push("bareplane-logs-audit.service");
@@ -154,7 +155,7 @@ fn ship_command(setting: &Setting, has_ca: bool, source: &str) -> (String, Strin
 
     let trust = if has_ca { format!(" --ca-file {SHIPPER_CA}") } else { String::new() };
     let command = format!(
-        "efk-ship -q --url \"$URL\" --index \"$INDEX\"{login_options}{trust} --reject {STATE_DIR}/rejected-{source}"
+        "efk-ship -q --url \"$URL\" --index \"$INDEX\"{login_options}{trust} --reject {SHIPPER_DIR}/rejected-{source}"
     );
     (variables.iter().map(|assignment| environment(assignment)).collect(), command)
 }

@@ -3,11 +3,10 @@
 use cli::{Context, Error};
 use platform::{Host, Platform, Role};
 use records::HostEntry;
+use records::host_files::{AGENTS_DIR, MONITOR_DOCUMENT, ZABBIX_PSK};
 
 use crate::section::{Section, Setting};
-use crate::sources::{
-    BMC_CA, BMC_LIMITS, BMC_SECRET, NOTIFY_FILES, OWN_BMC_PREFIX, PSK, URLS_CA, own_bmc_paths,
-};
+use crate::sources::{BMC_CA, BMC_LIMITS, BMC_SECRET, NOTIFY_FILES, OWN_BMC_PREFIX, URLS_CA, own_bmc_paths};
 use crate::unit_file::{
     HEADER, environment, exec_start, minutely_timer, service, staggered_timer, timer, wanted_at_boot,
 };
@@ -21,19 +20,18 @@ pub(crate) const HARDWARE_TIMER: &str = "/etc/systemd/system/bareplane-hardware.
 const ZABBIX_SERVICE: &str = "/etc/systemd/system/bareplane-zabbix.service";
 pub(crate) const ZABBIX_TIMER: &str = "/etc/systemd/system/bareplane-zabbix.timer";
 const BOOT_DROP_IN: &str = "/etc/systemd/system/multi-user.target.d/50-bareplane-monitoring.conf";
-const DOCUMENT: &str = "/etc/bareplane/agents/platform.json";
 const BMC_HOSTS: &str = "/etc/bareplane/agents/bmc-hosts.ndjson";
 const MONITOR_CHECK: &str = "/usr/local/lib/bareplane/monitor-check";
 const MONITOR_BMC: &str = "/usr/local/lib/bareplane/monitor-bmc";
 const SCRIPT_LIBRARY: &str = "/usr/local/lib/bareplane/lib/common.sh";
 const PATHS: [&str; 19] = [
-    PSK,
+    ZABBIX_PSK,
     URLS_CA,
     BMC_SECRET,
     BMC_CA,
     BMC_LIMITS,
     BMC_HOSTS,
-    DOCUMENT,
+    MONITOR_DOCUMENT,
     SCRIPT_LIBRARY,
     MONITOR_CHECK,
     MONITOR_BMC,
@@ -54,8 +52,8 @@ const MACHINE_LIMITS: &str = "version: 1\nlimits:\n- from: machine\n";
 pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let mut section = Section::new(&[&NOTIFY_FILES[..], &PATHS].concat());
     let Setting { platform, host, sources, root, .. } = setting;
-    let installed = root.join("etc/bareplane/agents").read_dir().into_iter().flatten().flatten();
-    let installed = installed.map(|entry| format!("/etc/bareplane/agents/{}", entry.file_name().display()));
+    let installed = root.join(AGENTS_DIR.trim_start_matches('/')).read_dir().into_iter().flatten().flatten();
+    let installed = installed.map(|entry| format!("{AGENTS_DIR}/{}", entry.file_name().display()));
     for path in installed.filter(|path| path.starts_with(OWN_BMC_PREFIX)) {
         section.add_path(&path);
     }
@@ -67,7 +65,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         return Ok(section);
     };
 
-    section.add_source(PSK, sources)?;
+    section.add_source(ZABBIX_PSK, sources)?;
     section.add(AGENT_CONFIG, agent_config(platform, host, &zabbix.server)?);
     section.add(AGENT_DROP_IN, format!("{HEADER}{}", include_str!("../templates/zabbix-agent.conf")));
     section.add(SCRIPT_LIBRARY, include_str!("../../../../scripts/lib/common.sh"));
@@ -79,7 +77,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         "--psk-identity",
         &platform.psk_identity(),
         "--psk",
-        &format!("file:{PSK}"),
+        &format!("file:{ZABBIX_PSK}"),
     ]
     .map(str::to_owned);
 
@@ -97,14 +95,14 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         &host.name,
         "--commands",
         setting.tools_dir,
-        DOCUMENT,
+        MONITOR_DOCUMENT,
     ];
 
     let settings = oneshot(setting) + &exec_start(&monitor, true);
     section.add(CHECKS_SERVICE, service("Send the platform's checks to Zabbix", &settings));
     let index = platform.hosts.iter().take_while(|other| other.name != host.name).count();
     section.add(CHECKS_TIMER, staggered_timer("Run the platform's checks every minute", index));
-    section.add_document(DOCUMENT, platform)?;
+    section.add_document(MONITOR_DOCUMENT, platform)?;
 
     let mut units = vec!["zabbix-agent.service", "bareplane-checks.timer"];
     if platform.bmc_poller().is_some_and(|poller| poller.name == host.name) {
@@ -122,7 +120,8 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
 
 fn add_zabbix_upkeep(section: &mut Section, setting: &Setting) {
     let tool = setting.tool("node-step");
-    let words = [&tool, "--document", DOCUMENT, "--host", &setting.host.name, "zabbix-upkeep", "apply"];
+    let words =
+        [&tool, "--document", MONITOR_DOCUMENT, "--host", &setting.host.name, "zabbix-upkeep", "apply"];
     let settings = oneshot(setting) + &exec_start(&words, false);
     section.add(ZABBIX_SERVICE, service("Keep a dump of Zabbix's database", &settings));
     section.add(

@@ -7,10 +7,10 @@ use cli::{Context, Error, Input, Result};
 use fault::SecretRef;
 use files::Attributes;
 use platform::{Login, Platform};
+use records::host_files::{self, ZABBIX_PSK};
 
 use crate::section::Kind;
 
-pub(crate) const PSK: &str = "/etc/bareplane/agents/zabbix.psk";
 pub(crate) const BMC_SECRET: &str = "/etc/bareplane/agents/bmc-secret";
 pub(crate) const BMC_CA: &str = "/etc/bareplane/agents/bmc-ca.crt";
 pub(crate) const BMC_LIMITS: &str = "/etc/bareplane/agents/bmc-limits.yaml";
@@ -18,12 +18,12 @@ pub(crate) const URLS_CA: &str = "/etc/bareplane/agents/urls-ca.crt";
 /// For the alarm about Zabbix itself: the password of the mail server, the webhook's URL, their CA, the webhook's key, the
 /// CA of Zabbix's API, and the recipients' mail exchanger.
 pub(crate) const NOTIFY_FILES: [&str; 6] = [
-    "/etc/bareplane/agents/notify-mail-secret",
-    "/etc/bareplane/agents/notify-webhook",
-    "/etc/bareplane/agents/notify-ca.crt",
-    "/etc/bareplane/agents/notify-routing-key",
-    "/etc/bareplane/agents/notify-zabbix-ca.crt",
-    "/etc/bareplane/agents/notify-mail-server",
+    host_files::NOTIFY_MAIL_SECRET,
+    host_files::NOTIFY_WEBHOOK,
+    host_files::NOTIFY_CA,
+    host_files::NOTIFY_ROUTING_KEY,
+    host_files::NOTIFY_ZABBIX_CA,
+    host_files::NOTIFY_MAIL_SERVER,
 ];
 pub(crate) const BACKUP_SECRET: &str = "/etc/bareplane/agents/backup-secret";
 pub(crate) const BACKUP_CA: &str = "/etc/bareplane/agents/backup-ca.crt";
@@ -61,7 +61,7 @@ impl<'a> Sources<'a> {
         let ca = |login: Option<&Login>| Some(Origin::Ca(login?.ca_file.as_ref()?.into()));
         let mut origins = Vec::new();
         if let Some(monitoring) = &platform.monitoring {
-            origins.push((Kind::Monitoring, PSK, Some(Origin::Secret(monitoring.psk.clone()))));
+            origins.push((Kind::Monitoring, ZABBIX_PSK, Some(Origin::Secret(monitoring.psk.clone()))));
             origins.push((
                 Kind::Monitoring,
                 URLS_CA,
@@ -256,7 +256,7 @@ fn read_secret(reference: &str, path: &str) -> Result<String> {
             && key.len().is_multiple_of(2)
             && key.bytes().all(|byte| byte.is_ascii_hexdigit())
     };
-    if path != PSK {
+    if path != ZABBIX_PSK {
         Ok(secret)
     } else if is_key(secret.trim()) {
         Ok(format!("{}\n", secret.trim()))

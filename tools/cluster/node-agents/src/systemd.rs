@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use cli::{Answer, Context, Error, Out, Result};
 use process::{RunOptions, RunOutput};
+use records::host_files::ZABBIX_PSK;
 use records::{Action, Change, Finding, Rule, Severity};
 
 use crate::section::Kind;
-use crate::sources::{PSK, SHIPPER_CA, SHIPPER_SECRET};
+use crate::sources::{SHIPPER_CA, SHIPPER_SECRET};
 use crate::{TOOL, approver, backup, logging, monitoring, renewal, spread, volumes};
 
 const MARKER_DIR: &str = "/run/bareplane-agents";
@@ -43,7 +44,7 @@ static UNITS: [Unit; 15] = [
         ..unit(
             Kind::Monitoring,
             "zabbix-agent.service",
-            &[monitoring::AGENT_DROP_IN, monitoring::AGENT_CONFIG, PSK],
+            &[monitoring::AGENT_DROP_IN, monitoring::AGENT_CONFIG, ZABBIX_PSK],
         )
     },
     unit(Kind::Monitoring, "bareplane-checks.timer", &[monitoring::CHECKS_TIMER]),

@@ -109,6 +109,7 @@ use cli::{Answer, Context, Error, Input, Out};
 use kube_options::KubeconfigArgs;
 use maintenance::identify;
 use platform::{Host, Platform};
+use records::host_files::REPLACE_DIR;
 
 use crate::cluster::ClusterClient;
 use crate::journal::{JournalStore, State};
@@ -240,7 +241,7 @@ impl ReplaceArgs {
 
     /// Opens the journal directory. A run that writes the journal sets `lock`.
     fn open_journal(&self, host: &Host, lock: bool) -> cli::Result<JournalStore> {
-        let default_path = || PathBuf::from("/var/lib/bareplane/node-replace").join(&host.name);
+        let default_path = || PathBuf::from(REPLACE_DIR).join(&host.name);
         let path = self.journal.clone().unwrap_or_else(default_path);
         JournalStore::open(path, lock).context("opening the journal")
     }

@@ -8,14 +8,13 @@ use clap::{Args as Group, ValueEnum};
 use cli::Context;
 use files::Lock;
 use process::{ProcessExit, Retry};
+use records::host_files::RUN_DIR;
 use records::{Action, Finding, Severity, Status};
 
 use crate::addon_record::{FIELD_MANAGER, Kind, Record};
 use crate::deletion::{self, Deletion};
 use crate::objects::{Object, Objects, condense, existing_lines, has_objects, lines, parse, use_namespace};
-use crate::step::{
-    ADMIN_CONF, RUN_DIR, Result, Step, Stop, exists, last_lines, read_file, text, with_retries,
-};
+use crate::step::{ADMIN_CONF, Result, Step, Stop, exists, last_lines, read_file, text, with_retries};
 use crate::{Mode, chart, redact};
 
 const MANAGER: [&str; 3] = ["--server-side", "--field-manager", FIELD_MANAGER];

@@ -4,14 +4,13 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use cli::Context;
+use records::host_files::ADDON_MARKERS_DIR;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::objects::parse;
 use crate::step::{Result, Step, with_retries};
 
-/// A file for each installed add-on, by which cluster-up knows to look for leftovers.
-const MARKERS: &str = "/var/lib/bareplane/addons";
 const LABEL: &str = "bareplane-addon";
 const KUBECTL: [&str; 3] = ["kubectl", "-n", "kube-system"];
 /// The name under which the API server notes the fields that add-ons have written.
@@ -104,8 +103,8 @@ impl Record {
         ];
         with_retries(|| step.feed(&apply, &map.to_string()))?;
 
-        fs::create_dir_all(MARKERS).unavailable(MARKERS)?;
-        Ok(fs::write(format!("{MARKERS}/{addon}"), "").unavailable(MARKERS)?)
+        fs::create_dir_all(ADDON_MARKERS_DIR).unavailable(ADDON_MARKERS_DIR)?;
+        Ok(fs::write(format!("{ADDON_MARKERS_DIR}/{addon}"), "").unavailable(ADDON_MARKERS_DIR)?)
     }
 
     pub(crate) fn delete(step: &Step, addon: &str) -> Result {
@@ -113,7 +112,7 @@ impl Record {
     }
 
     pub(crate) fn remove_marker(addon: &str) {
-        fs::remove_file(format!("{MARKERS}/{addon}")).ok();
+        fs::remove_file(format!("{ADDON_MARKERS_DIR}/{addon}")).ok();
     }
 
     pub(crate) fn has_object(&self, line: &str) -> bool {

@@ -5,10 +5,9 @@ use std::time::Duration;
 use clap::Args as Group;
 use process::{ProcessExit, Retry};
 use records::Action;
+use records::host_files::RUN_DIR;
 
-use crate::step::{
-    CA_CERTIFICATE, RUN_DIR, Result, Step, failure, pass_on_messages, read_file, text, with_retries,
-};
+use crate::step::{CA_CERTIFICATE, Result, Step, failure, pass_on_messages, read_file, text, with_retries};
 
 /// kubeadm refuses the name of a ready node. After a restore, a node that is gone stays ready until the controller
 /// manager has started and its grace period has passed.

@@ -6,13 +6,13 @@ use std::net::IpAddr;
 use cli::Error;
 use node::{HostFirewall, Options, Requirements};
 use platform::PortRange;
+use records::host_files::FIREWALL_RULES;
 use records::{Action, Finding, Severity, Status};
 
 use crate::Mode;
 use crate::rollback::{self, Undo, remove, write};
 use crate::step::{Result, Step, exists, read_file};
 
-const RULES: &str = "/etc/bareplane/firewall.nft";
 /// The table as nft listed it after loading, by which an edit of the running rules shows.
 const LISTING: &str = "/var/lib/bareplane/firewall.listing";
 const LIST: [&str; 5] = ["nft", "list", "table", "inet", "bareplane_host"];
@@ -65,7 +65,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
         warn_of_small_table(step)?;
     }
 
-    let before = read_file(RULES);
+    let before = read_file(FIREWALL_RULES);
     let after = firewall.as_ref().map_or_default(HostFirewall::script);
     let listing = step.read(&LIST).ok();
     if step.is_apply() {
@@ -100,7 +100,7 @@ pub(crate) fn run(step: &mut Step, args: &rollback::Args) -> Result {
     }
 
     let diff = missing_lines('-', &before, &after) + &missing_lines('+', &after, &before);
-    step.report_change(RULES, action, Some(diff).filter(|diff| !diff.is_empty()))
+    step.report_change(FIREWALL_RULES, action, Some(diff).filter(|diff| !diff.is_empty()))
 }
 
 /// Whether another firewall, or a translation of addresses, relies on conntrack.
@@ -135,10 +135,10 @@ pub(crate) fn install(step: &Step, rules: &str) -> Result {
         if exists(UNIT_PATH) {
             step.call(&["systemctl", "-q", "disable", "--now", SERVICE])?;
         }
-        return [UNIT_PATH, LISTING, RULES].into_iter().try_for_each(remove);
+        return [UNIT_PATH, LISTING, FIREWALL_RULES].into_iter().try_for_each(remove);
     }
 
-    write(RULES, rules)?;
+    write(FIREWALL_RULES, rules)?;
     write(UNIT_PATH, UNIT)?;
     step.call(&["systemctl", "-q", "enable", "--now", SERVICE])?;
     write(LISTING, &step.read(&LIST)?)

@@ -56,13 +56,14 @@ use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Input, Out};
+use records::host_files::RUN_DIR;
 
 use crate::step::{Result, Step};
 
 #[derive(Parser)]
 struct Args {
     /// The run's directory on this host
-    #[arg(long, value_name = "DIR", default_value = step::RUN_DIR)]
+    #[arg(long, value_name = "DIR", default_value = RUN_DIR)]
     dir: String,
     /// The platform document; standard input if `-` [default: DIR/platform.yaml, if it exists]
     #[arg(long, value_name = "FILE")]

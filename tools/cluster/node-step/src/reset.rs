@@ -7,15 +7,13 @@ use cli::{Context, Error};
 use cluster_records::NodeIdentity;
 use platform::ApiServer;
 use records::Action;
+use records::host_files::{KUBEADM_DIR, REPLACE_DIR, ROLL_DIR};
 
 use crate::step::{ADMIN_CONF, CA_CERTIFICATE, KUBELET_CONF, Result, Step, exists, failure, read_file, text};
 use crate::{backup_timer, balancer, kubeconfig, site_secrets};
 
 /// Exists while a reset is unfinished. It keeps what `kubeadm reset` deletes but a rerun needs.
 const PENDING: &str = "/var/lib/bareplane/reset";
-/// Bareplane's record of the node, and the node's lock.
-const NODE_STATE: &str = "/var/lib/bareplane/kubeadm";
-const ROLL_STATE: &str = "/var/lib/bareplane/node-roll";
 const CALICO_STATE: &str = "/var/lib/calico";
 const DEVICES: [&str; 5] = ["vxlan.calico", "vxlan-v6.calico", "wireguard.cali", "wg-v6.cali", "kube-ipvs0"];
 const CALICO_FILES: [&str; 2] = ["/etc/cni/net.d/10-calico.conflist", "/etc/cni/net.d/calico-kubeconfig"];
@@ -80,17 +78,16 @@ pub(crate) fn reset(step: &mut Step, args: &Args) -> Result {
 
     reset_packet_filter(step)?;
     reset_network(step)?;
-    remove(
-        step,
-        &["/etc/kubernetes/tmp", "/etc/kubernetes/audit", "/var/lib/bareplane/node-replace", ROLL_STATE],
-    )?;
+    remove(step, &["/etc/kubernetes/tmp", "/etc/kubernetes/audit", REPLACE_DIR, ROLL_DIR])?;
     site_secrets::remove_copies(step)?;
     site_secrets::settle_backups(step, &args.backups, args.delete_backups)?;
 
     // The lock stays, since another command may be waiting for it.
-    let state: Vec<_> = list(NODE_STATE).into_iter().filter(|path| !path.ends_with("/lock")).collect();
+    let state: Vec<_> = list(KUBEADM_DIR).into_iter().filter(|path| !path.ends_with("/lock")).collect();
     if !state.is_empty() {
-        step.change(NODE_STATE, Action::Delete, |step| state.iter().try_for_each(|path| delete(step, path)))?;
+        step.change(KUBEADM_DIR, Action::Delete, |step| {
+            state.iter().try_for_each(|path| delete(step, path))
+        })?;
     }
     for path in list("/etc/cni/net.d").into_iter().chain(["/root/.kube/config".to_owned()]) {
         if step.has_changes && exists(&path) && !CALICO_FILES.contains(&path.as_str()) {
@@ -104,7 +101,7 @@ pub(crate) fn stop_balancer(step: &mut Step) -> Result {
     let _lock = step.lock()?;
     disable_units(step, balancer::UNITS.into_iter().rev())?;
     site_secrets::remove_agents(step)?;
-    remove(step, &[CA_CERTIFICATE, ROLL_STATE])
+    remove(step, &[CA_CERTIFICATE, ROLL_DIR])
 }
 
 /// Returns the paths of a directory's entries, in order.

@@ -3,6 +3,7 @@
 use cli::Context;
 use cluster_records::{AppliedDirectory, AppliedDocument};
 use files::Attributes;
+use records::host_files;
 use records::{Action, Finding, Severity, Status};
 
 use crate::reset::{list, remove};
@@ -12,18 +13,18 @@ const UNIT_DIR: &str = "/etc/systemd/system";
 const AGENT_HEADER: &str = "# Managed by node-agents(1)";
 const ZABBIX_AGENT: &str = "zabbix-agent.service";
 const AGENT_DIRS: [&str; 6] = [
-    "/etc/bareplane/agents",
+    host_files::AGENTS_DIR,
     "/var/lib/bareplane/undo/node-agents",
-    "/var/lib/bareplane/shipper",
-    "/var/lib/bareplane/monitor",
-    "/var/lib/bareplane/volume-backups",
+    host_files::SHIPPER_DIR,
+    host_files::MONITOR_DIR,
+    host_files::VOLUME_BACKUPS_DIR,
     "/var/cache/bareplane/restic",
 ];
 /// These hold the cluster's keys, its documents, or the registries' logins.
 const COPIES: [&str; 8] = [
-    "/var/lib/bareplane/renew",
-    "/var/lib/bareplane/restore",
-    "/var/lib/bareplane/restore-test",
+    host_files::RENEW_DIR,
+    host_files::RESTORE_DIR,
+    host_files::RESTORE_TEST_DIR,
     "/var/lib/bareplane/access-before-restore",
     "/var/lib/bareplane/undo/runtime-config",
     AppliedDocument::PATH,

@@ -10,11 +10,12 @@ use node::package_manager::output::{newest, upstream_version};
 use node::package_manager::{self, CONTAINERD_PACKAGES, DISK_FULL, KUBERNETES_PACKAGES, Offer};
 use node::{ContainerdSupport, Machine, PackageManager};
 use process::ProcessExit;
+use records::host_files::RUN_DIR;
 use records::{Finding, Severity, Status};
 use version::SemanticVersion as Version;
 
 use crate::packages::{self, Containerd, DOCKER_FIX, OLDEST_CONTAINERD, parse_version};
-use crate::step::{self, KUBELET_CONF, RUN_DIR, Result, Step, exists, text};
+use crate::step::{self, KUBELET_CONF, Result, Step, exists, text};
 
 const CA_BUNDLES: [&str; 2] = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"];
 

@@ -11,11 +11,11 @@ use node::SearchPath;
 use plan_apply::NodeLock;
 use platform::Platform;
 use process::{ProcessExit, Retry, RunOptions, RunOutput};
+use records::host_files::HISTORY;
 use records::{Action, Change, Finding, Rule, Severity, Status};
 
 use crate::{Args, Mode};
 
-pub(crate) const RUN_DIR: &str = "/run/bareplane";
 pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
 pub(crate) const KUBELET_CONF: &str = "/etc/kubernetes/kubelet.conf";
 pub(crate) const CA_CERTIFICATE: &str = "/etc/kubernetes/pki/ca.crt";
@@ -24,7 +24,6 @@ pub(crate) const MAX_DURATION: Duration = Duration::from_hours(365 * 24);
 /// The flow in whose name findings and history are written.
 const FLOW: &str = "cluster-up";
 const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
-const HISTORY_FILE: &str = "/var/lib/bareplane/history.ndjson";
 const LOCK_TIMEOUT: Duration = Duration::from_mins(5);
 /// The API is briefly unavailable while control planes join.
 const API_TIMEOUT: Duration = Duration::from_mins(1);
@@ -171,7 +170,7 @@ impl<'a> Step<'a> {
             && self.keeps_history
             && let Err(error) = append_history(path, action)
         {
-            cli::warn(format!("writing {HISTORY_FILE}: {error}"));
+            cli::warn(format!("writing {HISTORY}: {error}"));
         }
 
         let target = self.target.clone();
@@ -294,10 +293,6 @@ fn append_history(path: &str, action: Action) -> io::Result<()> {
     let change = format!("{} {path}", action.as_str().unwrap_or_default());
     let time = cli::rfc3339(SystemTime::now()).to_string();
     let entry = serde_json::json!({"time": time, "tool": FLOW, "changes": [change]});
-    Path::new(HISTORY_FILE).parent().map(fs::create_dir_all).transpose()?;
-    fs::OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(HISTORY_FILE)?
-        .write_all(format!("{entry}\n").as_bytes())
+    Path::new(HISTORY).parent().map(fs::create_dir_all).transpose()?;
+    fs::OpenOptions::new().create(true).append(true).open(HISTORY)?.write_all(format!("{entry}\n").as_bytes())
 }
