@@ -124,12 +124,11 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use clap::{Args as Group, Parser};
-use cli::{Answer, Error, Input, Out, read_secret};
+use cli::{Answer, Error, Input, Out, RunContext, read_secret};
 use fault::SecretRef;
 use http_options::{ConnectionArgs, Url};
 use plan_apply::{DesiredObject, ObjectCommand};
-use records::HostEntry;
-use records::{Rule, Severity};
+use records::{Change, HostEntry, Rule, Severity};
 use zabbix::Template;
 
 use crate::document::InterfaceType;
@@ -146,6 +145,9 @@ const TEMPLATE_RULE: Rule = Rule::new(
     Severity::High,
     "the template in Zabbix differs from --import",
 );
+
+/// The macros that zbx-sync sets itself.
+const RESERVED_MACROS: [&str; 5] = [MANAGED_MACRO, UNLINKED_MACRO, PSK_MACRO, AUTH_MACRO, PRIVACY_MACRO];
 
 #[derive(Parser)]
 struct Args {
@@ -213,11 +215,48 @@ struct SyncOptions {
 
 impl SyncOptions {
     fn read_psk(&self) -> cli::Result<Option<Psk>> {
-        let Some((identity, source)) = self.psk_identity.as_ref().zip(self.psk.as_ref()) else {
-            return Ok(None);
-        };
-        let psk = Psk::new(identity, &read_secret(source)?);
-        psk.map(Some).map_err(|reason| Error::invalid(format!("reading the secret {source}"), reason))
+        let (Some(identity), Some(source)) = (&self.psk_identity, &self.psk) else { return Ok(None) };
+        let key = read_secret(source)?;
+        let psk = Psk::new(identity, &key)
+            .map_err(|reason| Error::invalid(format!("reading the secret {source}"), reason))?;
+        Ok(Some(psk))
+    }
+
+    /// Reads the text of each secret macro, by the macro's name.
+    fn read_secret_macros(&self) -> cli::Result<BTreeMap<String, String>> {
+        let mut secrets = BTreeMap::new();
+        for assignment in &self.macros {
+            if let Some(source) = &assignment.secret {
+                let text = cli::read_required_secret(source)?;
+                secrets.insert(assignment.name.clone(), text);
+            }
+        }
+
+        for (name, source) in self.snmp_v3.secrets() {
+            let text = cli::read_required_secret(source)?;
+            secrets.insert(name.to_owned(), text);
+        }
+        Ok(secrets)
+    }
+
+    /// Returns the names of all templates that hosts are linked to.
+    fn template_names(&self) -> Vec<&str> {
+        let names = self.templates.iter().chain(&self.bmc_templates).chain(&self.cluster_template);
+        names.map(String::as_str).collect()
+    }
+
+    /// Fails if the options contradict each other, or name a field that no record has.
+    fn validate(&self, records: &[HostEntry]) -> cli::Result<()> {
+        let uses_snmp_v3 = self.snmp_v3.details().is_some();
+        if uses_snmp_v3 && !self.interfaces.contains(&InterfaceType::Snmp) {
+            return Err(Error::invalid("reading arguments", "--snmp-user needs `--interfaces snmp`"));
+        }
+
+        if let Some(name) = document::find_unknown_placeholder(self, records) {
+            let reason = format!("no host has a field or a label `{name}`");
+            return Err(Error::invalid("reading arguments", reason));
+        }
+        Ok(())
     }
 }
 
@@ -233,28 +272,32 @@ impl FromStr for Assignment {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, text) =
-            text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("use NAME=TEXT")?;
-        Ok(Self { name: name.to_owned(), value_template: text.parse()?, secret: text.parse().ok() })
+        match text.split_once('=') {
+            None | Some(("", _)) => Err("use NAME=TEXT".to_owned()),
+            Some((name, value)) => {
+                Ok(Self { name: name.to_owned(), value_template: value.parse()?, secret: value.parse().ok() })
+            }
+        }
     }
 }
 
 fn parse_macro(text: &str) -> Result<Assignment, String> {
-    if !text.contains('=') && text.starts_with("{$") && text.ends_with('}') {
+    // A name alone is the way to request an empty value, so it gets no warning.
+    let is_name_alone = !text.contains('=') && text.starts_with("{$") && text.ends_with('}');
+    if is_name_alone {
         return format!("{text}=").parse();
     }
 
     let assignment: Assignment = text.parse()?;
-    if [MANAGED_MACRO, UNLINKED_MACRO, PSK_MACRO, AUTH_MACRO, PRIVACY_MACRO]
-        .contains(&assignment.name.as_str())
-    {
+    if RESERVED_MACROS.contains(&assignment.name.as_str()) {
         return Err("zbx-sync sets this macro itself".to_owned());
     }
-    if text.len() == assignment.name.len() + 1 {
+
+    let has_empty_value = text.strip_prefix(&assignment.name) == Some("=");
+    if has_empty_value {
         let message = format!("the value of {} is empty: is a variable unset?", assignment.name);
         cli::warn_with_hint(message, "if you mean it, give --macro the name without `=`");
     }
-
     Ok(assignment)
 }
 
@@ -271,105 +314,121 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn sync_hosts(command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Result {
-    let sync_options = match command {
+    let job_options = match command {
         ObjectCommand::Check(job) | ObjectCommand::Plan(job) | ObjectCommand::Apply { args: job, .. } => {
             Some(job.options())
         }
         ObjectCommand::Undo { .. } => None,
     };
-    let is_undoing = sync_options.is_none();
-    let mut imported = Vec::new();
 
-    let mut pending = Vec::new();
-    let open = |options: &SyncOptions, cycle: &cli::RunContext| {
-        let store = open_store(options, cycle, is_undoing)?;
-        if !is_undoing && let Some(file) = &options.import {
-            let import = Import::read(file, &store.server)?;
-            pending = import.changes(&store.server)?;
-            if !pending.is_empty() && matches!(command, ObjectCommand::Apply { .. }) {
-                import.apply(&store.server)?;
-                imported = std::mem::replace(&mut pending, import.changes(&store.server)?);
-            }
-        }
+    let mut templates = TemplateChanges::default();
+    let result = command.run(
+        env!("CARGO_PKG_NAME"),
+        out,
+        |options, context| connect(command, options, context, &mut templates),
+        |input| match job_options {
+            Some(options) => desired_hosts(input, options),
+            None => Ok(Vec::new()),
+        },
+    );
 
-        if pending.is_empty() {
-            let names = options
-                .templates
-                .iter()
-                .chain(&options.bmc_templates)
-                .chain(&options.cluster_template)
-                .map(String::as_str);
-            store.server.templates(&names.collect::<Vec<_>>())?;
-        }
-        Ok(store)
-    };
-
-    let result = command.run(env!("CARGO_PKG_NAME"), out, open, |input| desired_hosts(input, sync_options));
-    for change in &imported {
-        out.emit(change)?;
-    }
-    if matches!(command, ObjectCommand::Plan(_)) {
-        for change in &pending {
-            out.emit(change)?;
-        }
-    } else {
-        out.emit_findings(pending.iter().map(|change| TEMPLATE_RULE.pass_if(&change.target, false)))?;
-    }
-
-    result.map(|answer| if pending.is_empty() { answer } else { Answer::No })
+    // An import is reported even if the hosts have failed after it.
+    templates.report(command, out)?;
+    let answer = result?;
+    if templates.pending.is_empty() { Ok(answer) } else { Ok(Answer::No) }
 }
 
-fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) -> cli::Result<Store> {
-    let mut secrets = BTreeMap::new();
-    let macro_secrets =
-        options.macros.iter().filter_map(|entry| Some((entry.name.as_str(), entry.secret.as_ref()?)));
-    for (name, source) in
-        macro_secrets.chain(options.snmp_v3.secrets().map(|(name, source)| (name as &str, source)))
-    {
-        let secret_text = cli::read_required_secret(source)?;
-        secrets.insert(name.to_owned(), secret_text);
+/// Connects to Zabbix, and deals with the templates, which must exist before hosts are linked to them.
+fn connect(
+    command: &ObjectCommand<SyncOptions>,
+    options: &SyncOptions,
+    context: &RunContext,
+    templates: &mut TemplateChanges,
+) -> cli::Result<Store> {
+    let is_undoing = matches!(command, ObjectCommand::Undo { .. });
+    let store = open_store(options, context, is_undoing)?;
+
+    if !is_undoing && let Some(file) = &options.import {
+        let import = Import::read(file, &store.server)?;
+        templates.pending = import.changes(&store.server)?;
+
+        let is_applying = matches!(command, ObjectCommand::Apply { .. });
+        if is_applying && !templates.pending.is_empty() {
+            import.apply(&store.server)?;
+            let remaining = import.changes(&store.server)?;
+            templates.imported = std::mem::replace(&mut templates.pending, remaining);
+        }
     }
 
-    let server = Server::open(&options.url, &options.access, cycle)?;
-    let is_renewing = options.renew_secrets && !is_undoing;
-    let is_pruning = options.prune;
+    // A missing template is an error, unless a pending import may still create it.
+    if templates.pending.is_empty() {
+        store.server.templates(&options.template_names())?;
+    }
+    Ok(store)
+}
+
+/// The differences between the templates of `--import` and those in Zabbix.
+#[derive(Default)]
+struct TemplateChanges {
+    /// The changes that this run has made.
+    imported: Vec<Change>,
+    /// The changes that remain.
+    pending: Vec<Change>,
+}
+
+impl TemplateChanges {
+    /// Prints the changes. Except in a plan, a pending one is a finding.
+    fn report(&self, command: &ObjectCommand<SyncOptions>, out: &mut Out) -> cli::Result<()> {
+        for change in &self.imported {
+            out.emit(change)?;
+        }
+
+        if matches!(command, ObjectCommand::Plan(_)) {
+            for change in &self.pending {
+                out.emit(change)?;
+            }
+        } else {
+            let findings = self.pending.iter().map(|change| TEMPLATE_RULE.pass_if(&change.target, false));
+            out.emit_findings(findings)?;
+        }
+        Ok(())
+    }
+}
+
+fn open_store(options: &SyncOptions, context: &RunContext, is_undoing: bool) -> cli::Result<Store> {
+    let secrets = options.read_secret_macros()?;
+    let server = Server::open(&options.url, &options.access, context)?;
+    let psk = options.read_psk()?;
 
     Ok(Store {
         server,
         secrets,
-        psk: options.read_psk()?,
-        is_renewing,
-        is_pruning,
+        psk,
+        is_renewing: options.renew_secrets && !is_undoing,
+        is_pruning: options.prune,
         is_undoing,
         cache: BTreeMap::new(),
     })
 }
 
-fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Vec<DesiredObject>> {
-    let Some(options) = options else { return Ok(Vec::new()) };
+/// Reads the records, and returns the hosts that Zabbix should have, sorted by name.
+fn desired_hosts(input: &Input, options: &SyncOptions) -> cli::Result<Vec<DesiredObject>> {
     let records = input.records::<HostEntry>()?.collect::<cli::Result<Vec<_>>>()?;
     if records.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "no hosts"));
     }
-    if options.snmp_v3.details().is_some() && !options.interfaces.contains(&InterfaceType::Snmp) {
-        return Err(Error::invalid("reading arguments", "--snmp-user needs `--interfaces snmp`"));
-    }
-
-    if let Some(name) = document::find_unknown_placeholder(options, &records) {
-        return Err(Error::invalid("reading arguments", format!("no host has a field or a label `{name}`")));
-    }
+    options.validate(&records)?;
+    let psk = options.read_psk()?;
 
     let mut hosts = BTreeMap::new();
-    let psk = options.read_psk()?;
     for record in &records {
+        let name = &record.name;
         let host = document::desired_host(record, options, psk.as_ref())
-            .map_err(|reason| Error::invalid(format!("reading host {}", record.name), reason))?;
-        if hosts.insert(record.name.clone(), host.to_value()).is_some() {
-            return Err(Error::invalid(
-                format!("reading {input}"),
-                format!("{} is listed twice", record.name),
-            ));
+            .map_err(|reason| Error::invalid(format!("reading host {name}"), reason))?;
+        if hosts.contains_key(name) {
+            return Err(Error::invalid(format!("reading {input}"), format!("{name} is listed twice")));
         }
+        hosts.insert(name.clone(), host.to_value());
     }
 
     if let Some(template) = &options.cluster_template {
@@ -378,5 +437,6 @@ fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Ve
             hosts.insert(records::cluster_host_name(&record.cluster), host.to_value());
         }
     }
+
     Ok(hosts.into_iter().map(|(name, object)| DesiredObject { name, object: Some(object) }).collect())
 }
