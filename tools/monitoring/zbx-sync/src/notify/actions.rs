@@ -11,19 +11,19 @@ const IS_ACKNOWLEDGED: &str = "14";
 const NOTIFY_ALL_INVOLVED: &str = "11";
 
 /// A message at these steps of an escalation. The last step 0 means for ever.
-fn message(user_id: &Value, [first, last]: [&str; 2]) -> Value {
+fn message(user_id: Option<&str>, [first, last]: [&str; 2]) -> Value {
     json!({"operationtype": "0", "esc_step_from": first, "esc_step_to": last,
         "opmessage": {"default_msg": "1", "mediatypeid": "0"}, "opmessage_usr": [{"userid": user_id}]})
 }
 
 pub(super) struct Actions<'a> {
     pub(super) notify: &'a Notify,
-    pub(super) host_group_id: &'a Value,
+    pub(super) host_group_id: Option<&'a str>,
 }
 
 impl Actions<'_> {
     /// Returns the action that sends the start and the end of a problem, and the reminders of `repeat`.
-    pub(super) fn messages(&self, filter: &Filter, user_id: &Value) -> Value {
+    pub(super) fn messages(&self, filter: &Filter, user_id: Option<&str>) -> Value {
         let mut action = json!({
             "status": "0",
             "filter": filter.to_json(self.host_group_id),
@@ -43,18 +43,21 @@ impl Actions<'_> {
     }
 
     /// Returns the action that sends an open problem to Alertmanager every minute, since that stores no alerts.
-    pub(super) fn resends(&self, filter: &Filter, user_id: &Value, media_type_id: &Value) -> Value {
+    pub(super) fn resends(
+        &self,
+        filter: &Filter,
+        user_id: Option<&str>,
+        media_type_id: Option<&str>,
+    ) -> Value {
         let mut resend = message(user_id, ["2", "0"]);
-        resend["opmessage"]["mediatypeid"] = media_type_id.clone();
+        resend["opmessage"]["mediatypeid"] = media_type_id.into();
         json!({"status": "0", "esc_period": MINUTE, "filter": filter.to_json(self.host_group_id), "operations": [resend]})
     }
 
     /// It goes on during a maintenance period, which would otherwise look like an outage.
-    pub(super) fn heartbeat(&self, user_id: &Value) -> Value {
-        let conditions = [
-            condition(HOST_GROUP, EQUALS, self.host_group_id.clone()),
-            tag_condition(EQUALS, "check", "heartbeat"),
-        ];
+    pub(super) fn heartbeat(&self, user_id: Option<&str>) -> Value {
+        let conditions =
+            [condition(HOST_GROUP, EQUALS, self.host_group_id), tag_condition(EQUALS, "check", "heartbeat")];
         json!({"status": "0", "esc_period": MINUTE, "pause_suppressed": "0", "filter": {"evaltype": AND, "conditions": conditions},
             "operations": [message(user_id, ["1", "0"])]})
     }

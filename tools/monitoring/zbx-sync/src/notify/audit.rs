@@ -2,8 +2,12 @@
 
 use cli::Result;
 use records::{Finding, Rule, Severity, Status};
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
 
+use super::desired::ENABLED;
+use super::filter::{DIFFERS, EQUALS, FORMULA, HOST_GROUP, OR};
 use crate::server::Server;
 
 const RULE: Rule = Rule::new(
@@ -14,8 +18,79 @@ const RULE: Rule = Rule::new(
 )
 .fix("add monitoring.notify to the document, and apply it");
 
+/// The media type of a message that goes to all media of its recipients.
+const ALL_MEDIA_TYPES: &str = "0";
+
+#[derive(Deserialize)]
+struct Action {
+    name: String,
+    filter: ActionFilter,
+    operations: Vec<Operation>,
+}
+
+/// The defaults also admit the empty list that Zabbix sends in place of an empty object.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ActionFilter {
+    evaltype: String,
+    conditions: Vec<Condition>,
+}
+
+#[derive(Deserialize)]
+struct Condition {
+    conditiontype: String,
+    operator: String,
+    value: Option<String>,
+}
+
+/// A step of an action. It has only the fields of its type: a command, a message, or neither.
+#[derive(Deserialize)]
+struct Operation {
+    opcommand: Option<IgnoredAny>,
+    #[serde(default)]
+    opmessage: Message,
+    #[serde(default)]
+    opmessage_usr: Vec<UserId>,
+    #[serde(default)]
+    opmessage_grp: Vec<UserGroupId>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Message {
+    mediatypeid: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct UserId {
+    userid: String,
+}
+
+#[derive(Deserialize)]
+struct UserGroupId {
+    usrgrpid: String,
+}
+
+#[derive(Deserialize)]
+struct MediaType {
+    mediatypeid: String,
+}
+
+#[derive(Deserialize)]
+struct User {
+    /// Absent if the login may not read them.
+    #[serde(default)]
+    medias: Vec<Medium>,
+}
+
+#[derive(Deserialize)]
+struct Medium {
+    mediatypeid: String,
+    active: String,
+}
+
 /// Returns a failure unless an action has a recipient. Those whose names start with `ignored` do not count.
-pub(super) fn run(server: &Server, group_id: &Value, ignored: &str) -> Option<Finding> {
+pub(super) fn run(server: &Server, group_id: Option<&str>, ignored: &str) -> Option<Finding> {
     let failure = RULE.finding("zabbix", Status::Fail);
     match has_recipient(server, group_id, ignored) {
         Ok(true) => None,
@@ -28,59 +103,88 @@ pub(super) fn run(server: &Server, group_id: &Value, ignored: &str) -> Option<Fi
     }
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn has_recipient(server: &Server, group_id: &Value, ignored: &str) -> Result<bool> {
-    let query = json!({"output": ["name"], "filter": {"eventsource": 0, "status": 0}, "selectFilter": "extend", "selectOperations": "extend"});
-    let actions: Vec<Value> = server.query_list("action.get", &query)?;
-    let actions = actions.iter().filter(|action| {
-        !action["name"].as_str().is_some_and(|name| name.starts_with(ignored))
-            && may_cover(&action["filter"], group_id)
+fn has_recipient(server: &Server, group_id: Option<&str>, ignored: &str) -> Result<bool> {
+    let query = json!({
+        "output": ["name"], "filter": {"eventsource": 0, "status": 0},
+        "selectFilter": "extend", "selectOperations": "extend",
     });
-    for operation in actions.flat_map(|action| items(&action["operations"])) {
-        if operation.get("opcommand").is_some() || reaches_user(server, operation)? {
-            return Ok(true);
+    let actions: Vec<Action> = server.query_list("action.get", &query)?;
+
+    for action in &actions {
+        if action.name.starts_with(ignored) || !action.filter.may_cover(group_id) {
+            continue;
+        }
+        for operation in &action.operations {
+            if operation.opcommand.is_some() || reaches_user(server, operation)? {
+                return Ok(true);
+            }
         }
     }
-
     Ok(false)
 }
 
-/// Whether the conditions on host groups admit this one. With `or` or a formula, another condition may.
-fn may_cover(filter: &Value, group_id: &Value) -> bool {
-    let groups = |operator: &str| -> Vec<_> {
-        let conditions = items(&filter["conditions"])
-            .filter(|it| it["conditiontype"] == "0" && it["operator"] == operator);
-        conditions.map(|condition| &condition["value"]).collect()
-    };
-    let required = groups("0");
-    let excluded = groups("1");
-    filter["evaltype"] == "2"
-        || filter["evaltype"] == "3"
-        || !excluded.contains(&group_id) && (required.is_empty() || required.contains(&group_id))
+impl ActionFilter {
+    /// Whether the conditions on host groups admit this one. With `or` or a formula, another condition may.
+    fn may_cover(&self, group_id: Option<&str>) -> bool {
+        if self.evaltype == OR || self.evaltype == FORMULA {
+            return true;
+        }
+
+        let required = self.host_groups(EQUALS);
+        let excluded = self.host_groups(DIFFERS);
+        !excluded.contains(&group_id) && (required.is_empty() || required.contains(&group_id))
+    }
+
+    /// Returns the IDs of the host groups in the conditions with this operator.
+    fn host_groups(&self, operator: &str) -> Vec<Option<&str>> {
+        self.conditions
+            .iter()
+            .filter(|condition| condition.conditiontype == HOST_GROUP && condition.operator == operator)
+            .map(|condition| condition.value.as_deref())
+            .collect()
+    }
 }
 
-fn reaches_user(server: &Server, operation: &Value) -> Result<bool> {
-    let mut types: Vec<Value> =
-        server.query_list("mediatype.get", &json!({"output": ["mediatypeid"], "filter": {"status": 0}}))?;
-    let only_type = &operation["opmessage"]["mediatypeid"];
-    types.retain(|kind| only_type == "0" || *only_type == kind["mediatypeid"]);
+impl Message {
+    fn is_sent_by(&self, media_type_id: &str) -> bool {
+        self.mediatypeid.as_deref().is_some_and(|id| id == ALL_MEDIA_TYPES || id == media_type_id)
+    }
+}
 
-    let is_usable = |medium: &Value| {
-        medium["active"] == "0" && types.iter().any(|kind| kind["mediatypeid"] == medium["mediatypeid"])
-    };
-    for (list, id) in [("opmessage_usr", "userid"), ("opmessage_grp", "usrgrpid")] {
-        let ids: Vec<_> = items(&operation[list]).map(|entry| &entry[id]).collect();
-        let users: Vec<Value> = server.query_list(
-            "user.get",
-            &json!({"output": ["userid"], format!("{id}s"): ids, "selectMedias": "extend"}),
-        )?;
-        if !ids.is_empty() && users.iter().flat_map(|user| items(&user["medias"])).any(is_usable) {
+/// Whether a recipient of the operation has an enabled medium of a type that sends its message.
+fn reaches_user(server: &Server, operation: &Operation) -> Result<bool> {
+    let query = json!({"output": ["mediatypeid"], "filter": {"status": 0}});
+    let enabled_types: Vec<MediaType> = server.query_list("mediatype.get", &query)?;
+    let mut type_ids: Vec<_> = enabled_types.iter().map(|media_type| &media_type.mediatypeid).collect();
+    type_ids.retain(|id| operation.opmessage.is_sent_by(id));
+
+    let user_ids: Vec<_> = operation.opmessage_usr.iter().map(|user| &user.userid).collect();
+    let group_ids: Vec<_> = operation.opmessage_grp.iter().map(|group| &group.usrgrpid).collect();
+    for (parameter, ids) in [("userids", user_ids), ("usrgrpids", group_ids)] {
+        let query = json!({"output": ["userid"], parameter: ids, "selectMedias": "extend"});
+        let users: Vec<User> = server.query_list("user.get", &query)?;
+
+        let mut media = users.iter().flat_map(|user| &user.medias);
+        let has_medium =
+            media.any(|medium| medium.active == ENABLED && type_ids.contains(&&medium.mediatypeid));
+        if !ids.is_empty() && has_medium {
             return Ok(true);
         }
     }
-
     Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_action_needs_its_filter_and_an_empty_list_stands_for_an_empty_object() {
+        assert!(Action::deserialize(json!({"name": "a", "operations": []})).is_err());
+
+        let action = json!({"name": "a", "filter": [], "operations": [{"opmessage": []}]});
+        let action = Action::deserialize(action).unwrap();
+        assert!(action.filter.may_cover(Some("7")));
+        assert!(!action.operations[0].opmessage.is_sent_by("1"));
+    }
 }

@@ -8,7 +8,7 @@ use zabbix::Api;
 
 use super::read_secret;
 
-const ENABLED: &str = "0";
+pub(super) const ENABLED: &str = "0";
 const WEBHOOK_SCRIPT: &str =
     "var message = JSON.parse(value), url = message.url, request = new HttpRequest();
 delete message.url;
@@ -78,11 +78,11 @@ pub(super) fn mail_type(mail: &Mail, login: Option<&Login>, api: &Api) -> Result
     let security =
         ["none", "starttls", "tls"].iter().position(|name| *name == mail.security).unwrap_or_default();
     let credentials = login.and_then(|login| login.user.as_deref().zip(login.password.as_deref()));
+
     let mut fields = media_type("0");
     fields["smtp_server"] = server.host.into();
     fields["smtp_port"] = server.port.to_string().into();
     fields["smtp_helo"] = mail.from.rsplit('@').next().into();
-
     fields["smtp_email"] = mail.from.as_str().into();
     fields["smtp_security"] = security.to_string().into();
     fields["smtp_verify_peer"] = flag(security > 0);
@@ -90,9 +90,12 @@ pub(super) fn mail_type(mail: &Mail, login: Option<&Login>, api: &Api) -> Result
     fields["smtp_authentication"] = flag(credentials.is_some());
 
     // Plain text, since a pod's message is no HTML.
-    fields[if api.version() < (7, 0) { "content_type" } else { "message_format" }] = "0".into();
+    let format_field = if api.version() < (7, 0) { "content_type" } else { "message_format" };
+    fields[format_field] = "0".into();
+
     if let Some((user, password)) = credentials {
-        (fields["username"], fields["passwd"]) = (user.into(), read_secret(password)?.into());
+        fields["username"] = user.into();
+        fields["passwd"] = read_secret(password)?.into();
     }
     Ok(fields)
 }
@@ -133,18 +136,19 @@ pub(super) fn webhook_type(source: &str, route: &Route, cluster: &str) -> Result
         parameters.extend([("age", "{EVENT.AGE}"), ("tags", "{EVENT.TAGSJSON}"), ("cluster", cluster)]);
     }
 
-    let script = format.map(|format| {
-        format!(
-            "var BODIES = {};\n{FORMAT_SCRIPT}",
-            json!([false, true].map(|is_resolved| format.body(PLACEHOLDERS, is_resolved)))
-        )
-    });
-    Ok(script_type(script.as_deref().unwrap_or(WEBHOOK_SCRIPT), &parameters))
+    let Some(format) = format else { return Ok(script_type(WEBHOOK_SCRIPT, &parameters)) };
+    let bodies = json!([false, true].map(|is_resolved| format.body(PLACEHOLDERS, is_resolved)));
+    let script = format!("var BODIES = {bodies};\n{FORMAT_SCRIPT}");
+    Ok(script_type(&script, &parameters))
 }
 
 pub(super) fn heartbeat_type(source: Option<&str>) -> Result<Value> {
-    let mut fields =
-        script_type(HEARTBEAT_SCRIPT, &[("url", &source.map(read_url).transpose()?.unwrap_or_default())]);
+    let url = match source {
+        Some(source) => read_url(source)?,
+        None => String::new(),
+    };
+
+    let mut fields = script_type(HEARTBEAT_SCRIPT, &[("url", &url)]);
     fields["maxattempts"] = "1".into();
     fields["message_templates"] =
         json!([{"eventsource": "0", "recovery": "0", "subject": "Heartbeat", "message": "Heartbeat"}]);
@@ -152,12 +156,12 @@ pub(super) fn heartbeat_type(source: Option<&str>) -> Result<Value> {
 }
 
 /// Returns a user's address, for all severities and at all times.
-pub(super) fn medium(type_id: &Value, address: &Value) -> Value {
+pub(super) fn medium(type_id: Option<&str>, address: &Value) -> Value {
     json!({"mediatypeid": type_id, "sendto": address, "active": ENABLED, "severity": "63", "period": "1-7,00:00-24:00"})
 }
 
 /// Zabbix tells a user only of hosts that they may read. Only the heartbeat's user needs to log in.
-pub(super) fn user_group(host_group_id: &Value, may_log_in: bool, api: &Api) -> Value {
+pub(super) fn user_group(host_group_id: Option<&str>, may_log_in: bool, api: &Api) -> Value {
     let rights = if api.has_template_groups() { "hostgroup_rights" } else { "rights" };
     json!({"users_status": ENABLED, "gui_access": if may_log_in { "1" } else { "3" }, rights: [{"id": host_group_id, "permission": "2"}]})
 }

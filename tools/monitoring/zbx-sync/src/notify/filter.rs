@@ -17,13 +17,15 @@ const EVENT_NAME: &str = "3";
 const SEVERITY: &str = "4";
 const TAG_VALUE: &str = "26";
 pub(super) const EQUALS: &str = "0";
-const DIFFERS: &str = "1";
+pub(super) const DIFFERS: &str = "1";
 const LACKS: &str = "3";
 const AT_LEAST: &str = "5";
 const AT_MOST: &str = "6";
 /// Conditions of one type are alternatives.
 const AND_OR: &str = "0";
 pub(super) const AND: &str = "1";
+pub(super) const OR: &str = "2";
+pub(super) const FORMULA: &str = "3";
 
 const WARNING: &str = "2";
 const AVERAGE: &str = "3";
@@ -135,7 +137,7 @@ impl Filter {
         Some(Self { level, selection: Selection::WithNoneOf(taken.into_iter().flatten().collect()) })
     }
 
-    pub(super) fn to_json(&self, host_group_id: &Value) -> Value {
+    pub(super) fn to_json(&self, host_group_id: Option<&str>) -> Value {
         let (evaluation, operator, tags) = match &self.selection {
             Selection::WithAnyOf(tags) => (AND_OR, EQUALS, tags),
             Selection::WithNoneOf(tags) => (AND, DIFFERS, tags),
@@ -143,7 +145,7 @@ impl Filter {
 
         let mut conditions: Vec<_> =
             tags.iter().map(|tag| tag_condition(operator, &tag.name, &tag.value)).collect();
-        conditions.push(condition(HOST_GROUP, EQUALS, host_group_id.clone()));
+        conditions.push(condition(HOST_GROUP, EQUALS, host_group_id));
         conditions.extend(self.level.conditions(evaluation));
 
         // The Linux template's problems have none of a route's tags.

@@ -2,14 +2,18 @@
 
 use cli::{Context, Error, Result};
 use records::{Action, Change};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::server::Server;
 
+/// A type of object in the API.
 pub(super) struct Kind {
     /// The prefix of its methods.
     api: &'static str,
+    /// The field with its ID.
     id: &'static str,
+    /// The field with its name.
     name: &'static str,
     /// Returns the fields that only its creation sets.
     initial_fields: fn(&Server) -> Result<Value>,
@@ -35,22 +39,26 @@ const SELECTORS: [(&str, &str); 8] = [
     ("recovery_operations", "selectRecoveryOperations"),
 ];
 
-/// Returns an unprivileged role, and a throwaway password that meets every policy.
-fn role_and_password(server: &Server) -> Result<Value> {
-    let roles: Vec<Value> = server.query_list(
-        "role.get",
-        &json!({"output": ["roleid"], "filter": {"type": 1}, "sortfield": "roleid"}),
-    )?;
-    let role = roles
-        .first()
-        .ok_or_else(|| Error::invalid("creating a user", "Zabbix has no role of the type user"))?;
-    let mut random = [0; 33];
-    getrandom::fill(&mut random).unavailable("creating a password")?;
-    Ok(
-        json!({"roleid": role["roleid"], "passwd": format!("aA1-{}", data_encoding::HEXLOWER.encode(&random))}),
-    )
+#[derive(Deserialize)]
+struct Role {
+    roleid: String,
 }
 
+/// Returns an unprivileged role, and a throwaway password that meets every policy.
+fn role_and_password(server: &Server) -> Result<Value> {
+    let query = json!({"output": ["roleid"], "filter": {"type": 1}, "sortfield": "roleid"});
+    let roles: Vec<Role> = server.query_list("role.get", &query)?;
+    let Some(role) = roles.first() else {
+        return Err(Error::invalid("creating a user", "Zabbix has no role of the type user"));
+    };
+
+    let mut random = [0; 33];
+    getrandom::fill(&mut random).unavailable("creating a password")?;
+    let password = format!("aA1-{}", data_encoding::HEXLOWER.encode(&random));
+    Ok(json!({"roleid": role.roleid, "passwd": password}))
+}
+
+/// Brings objects into line, and collects the changes. Unless `is_writing`, it only plans them.
 pub(super) struct Objects<'a> {
     pub(super) server: &'a Server,
     is_writing: bool,
@@ -66,47 +74,70 @@ impl<'a> Objects<'a> {
         Self { server, is_writing, changes: Vec::new(), kept: Vec::new(), updated_fields: Vec::new() }
     }
 
-    /// Gives an object these fields, and returns its ID; null if its creation is only planned.
-    pub(super) fn ensure(&mut self, kind: &Kind, name: &str, mut desired: Value) -> Result<Value> {
+    /// Gives an object these fields, and returns its ID; `None` if its creation is only planned.
+    pub(super) fn ensure(&mut self, kind: &Kind, name: &str, mut desired: Value) -> Result<Option<String>> {
         self.kept.push((kind.api, name.to_owned()));
+        let Some(live) = self.find(kind, name, &desired)? else {
+            return self.create(kind, name, desired);
+        };
+        let id = self.required_text(kind, "get", kind.id, &live[kind.id])?;
+
+        let differing = differing_fields(&live, &desired);
+        if !differing.is_empty() {
+            for field in &differing {
+                self.updated_fields.push((kind.api, name.to_owned(), field.clone()));
+            }
+            desired[kind.id] = id.as_str().into();
+            self.change(kind, name, Action::Update, &desired, Some(differing.join(", ")))?;
+        }
+        Ok(Some(id))
+    }
+
+    /// Reads an object with all fields that `desired` has.
+    fn find(&self, kind: &Kind, name: &str, desired: &Value) -> Result<Option<Value>> {
         let mut query = json!({"output": "extend", "filter": {kind.name: name}});
-        for (_, selector) in SELECTORS.iter().filter(|(field, _)| desired.get(field).is_some()) {
-            query[selector] = "extend".into();
+        for (field, selector) in SELECTORS {
+            if desired.get(field).is_some() {
+                query[selector] = "extend".into();
+            }
         }
 
-        let Some(mut live) = self.server.query_list::<Value>(&format!("{}.get", kind.api), &query)?.pop()
-        else {
-            desired[kind.name] = name.into();
-            for (field, value) in (kind.initial_fields)(self.server)?.as_object().into_iter().flatten() {
-                if desired[field].is_null() {
-                    desired[field] = value.clone();
-                }
-            }
-            return Ok(
-                self.change(kind, name, Action::Create, &desired, None)?[format!("{}s", kind.id)][0].clone()
-            );
-        };
+        let mut found: Vec<Value> = self.server.query_list(&format!("{}.get", kind.api), &query)?;
+        let Some(mut live) = found.pop() else { return Ok(None) };
 
         // 7.0 returns this field only under its former name.
         if let Some(format) = live.get("content_type").cloned() {
             live["message_format"] = format;
         }
+        Ok(Some(live))
+    }
 
-        // A password that Zabbix does not return cannot be compared.
-        let is_hidden = |field: &str| field == "passwd" && live.get(field).is_none();
-        let fields = desired.as_object().into_iter().flatten();
-        let differing: Vec<_> = fields
-            .filter(|(field, value)| !contains(&live[field], value) && !is_hidden(field))
-            .map(|(field, _)| field.clone())
-            .collect();
-        if !differing.is_empty() {
-            self.updated_fields
-                .extend(differing.iter().map(|field| (kind.api, name.to_owned(), field.clone())));
-            desired[kind.id] = live[kind.id].clone();
-            self.change(kind, name, Action::Update, &desired, Some(differing.join(", ")))?;
+    fn create(&mut self, kind: &Kind, name: &str, mut fields: Value) -> Result<Option<String>> {
+        fields[kind.name] = name.into();
+        let initial_fields = (kind.initial_fields)(self.server)?;
+        for (field, value) in initial_fields.as_object().into_iter().flatten() {
+            if fields[field].is_null() {
+                fields[field] = value.clone();
+            }
         }
 
-        Ok(live[kind.id].clone())
+        let Some(created) = self.change(kind, name, Action::Create, &fields, None)? else { return Ok(None) };
+        let ids_field = format!("{}s", kind.id);
+        let id = self.required_text(kind, "create", &ids_field, &created[&ids_field][0])?;
+        Ok(Some(id))
+    }
+
+    /// Returns the value of an ID or name field. No struct describes these, since each kind has other field names.
+    fn required_text(&self, kind: &Kind, method: &str, field: &str, value: &Value) -> Result<String> {
+        match value {
+            Value::String(text) => Ok(text.clone()),
+            Value::Number(id) => Ok(id.to_string()),
+            _ => {
+                let method = format!("{}.{method}", kind.api);
+                let error = zabbix::Error::UnexpectedResult(method, format!("missing field `{field}`"));
+                Err(error).context(format!("asking {}", self.server.url))
+            }
+        }
     }
 
     /// Whether this run has changed, or would change, a field of an object that existed.
@@ -123,18 +154,20 @@ impl<'a> Objects<'a> {
             Err(zabbix::Error::Rejected(_)) => return Ok(()),
             found => found.context(format!("asking {}", self.server.url))?,
         };
+
         for live in &found {
-            let name = live[kind.name].as_str().unwrap_or_default();
-            if name.strip_prefix(prefix).is_some_and(is_own_suffix)
-                && !self.kept.contains(&(kind.api, name.to_owned()))
-            {
-                self.change(kind, name, Action::Delete, &json!([live[kind.id]]), None)?;
+            let name = self.required_text(kind, "get", kind.name, &live[kind.name])?;
+            let is_managed = name.strip_prefix(prefix).is_some_and(is_own_suffix);
+            let is_kept = self.kept.contains(&(kind.api, name.clone()));
+            if is_managed && !is_kept {
+                let id = self.required_text(kind, "get", kind.id, &live[kind.id])?;
+                self.change(kind, &name, Action::Delete, &json!([id]), None)?;
             }
         }
-
         Ok(())
     }
 
+    /// Makes and records a change. Returns Zabbix's result; `None` if the change is only planned.
     fn change(
         &mut self,
         kind: &Kind,
@@ -142,14 +175,19 @@ impl<'a> Objects<'a> {
         action: Action,
         parameters: &Value,
         diff: Option<String>,
-    ) -> Result<Value> {
+    ) -> Result<Option<Value>> {
         let target = format!("{} {name}", kind.api);
-        let method = format!("{}.{}", kind.api, json!(action).as_str().unwrap_or_default());
-        let result = self
-            .is_writing
-            .then(|| self.server.api.mutate(&method, parameters))
-            .transpose()
-            .context(format!("changing {target}"))?;
+        let method = match action {
+            Action::Create => "create",
+            Action::Update => "update",
+            Action::Delete => "delete",
+        };
+
+        let mut result = None;
+        if self.is_writing {
+            let response = self.server.api.mutate(&format!("{}.{method}", kind.api), parameters);
+            result = Some(response.context(format!("changing {target}"))?);
+        }
 
         self.changes.push(Change {
             target,
@@ -159,7 +197,7 @@ impl<'a> Objects<'a> {
             after_sha256: None,
             diff,
         });
-        Ok(result.unwrap_or_default())
+        Ok(result)
     }
 }
 
@@ -169,6 +207,19 @@ fn is_own_suffix(suffix: &str) -> bool {
     let rest = if let ["route", _, rest @ ..] = &words[..] { rest } else { &words };
     let rest = rest.trim_suffix(&["resend"]);
     matches!(rest, [] | ["mail" | "webhook" | "heartbeat" | "critical" | "warning"])
+}
+
+/// Returns the names of the fields of `desired` that `live` does not satisfy.
+fn differing_fields(live: &Value, desired: &Value) -> Vec<String> {
+    let mut differing = Vec::new();
+    for (field, value) in desired.as_object().into_iter().flatten() {
+        // A password that Zabbix does not return cannot be compared.
+        let is_hidden = field == "passwd" && live.get(field).is_none();
+        if !is_hidden && !contains(&live[field], value) {
+            differing.push(field.clone());
+        }
+    }
+    differing
 }
 
 /// Whether `live` has all that `desired` says. Zabbix adds defaults, and sorts lists.

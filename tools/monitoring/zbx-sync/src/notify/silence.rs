@@ -7,8 +7,9 @@ use http_options::{ConnectionArgs, Url};
 use platform::Platform;
 use platform_options::PlatformArgs;
 use records::{Finding, Rule, Severity, Status};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::server::Server;
 
@@ -16,6 +17,14 @@ const RULE: Rule = Rule::new(super::TOOL, "silence", Severity::Info, "");
 /// Zabbix takes no shorter period. The silence ends on time nevertheless.
 const MIN_PERIOD_SECONDS: u64 = 300;
 const MAX_DURATION: Duration = Duration::from_hours(90 * 24);
+
+/// The tags by which a problem names its object.
+const OBJECT_TAGS: [&str; 2] = ["object", "namespace"];
+/// The evaluation type by which one matching tag is enough.
+const ANY_TAG: u8 = 2;
+// The operator "equals" has a different number in a maintenance period and in a query.
+const EQUALS_IN_PERIOD: u8 = 0;
+const EQUALS_IN_QUERY: u8 = 1;
 
 #[derive(clap::Args)]
 pub(crate) struct SilenceArgs {
@@ -42,6 +51,11 @@ pub(crate) struct SilenceArgs {
     access: ConnectionArgs,
 }
 
+#[derive(Deserialize, Serialize)]
+struct HostId {
+    hostid: String,
+}
+
 #[derive(Deserialize)]
 struct Period {
     maintenanceid: String,
@@ -58,6 +72,14 @@ impl Period {
     fn end(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_secs(self.active_till.parse().unwrap_or_default())
     }
+
+    fn finding(&self) -> Finding {
+        let (_, reason) = self.description.split_once('\n').unwrap_or_default();
+        let end = cli::rfc3339(self.end()).to_string().replace('T', " ");
+        // The first 16 characters end with the minutes.
+        let why = format!("its problems send no message until {end:.16} UTC: {reason}");
+        Finding { why, ..RULE.finding(self.object(), Status::Warn) }
+    }
 }
 
 fn name_prefix(platform: &Platform) -> String {
@@ -71,20 +93,11 @@ fn periods(server: &Server, platform: &Platform) -> Result<Vec<Period>> {
 
 /// Returns a finding for each silence that has not ended.
 pub(super) fn active(server: &Server, platform: &Platform) -> Result<Vec<Finding>> {
-    let describe = |period: Period| {
-        let reason = period.description.split_once('\n').unwrap_or_default().1;
-        let why = format!(
-            "its problems send no message until {:.16} UTC: {reason}",
-            cli::rfc3339(period.end()).to_string().replace('T', " ")
-        );
-        Finding { why, ..RULE.finding(period.object(), Status::Warn) }
-    };
+    let mut periods = periods(server, platform)?;
+    periods.retain(|period| period.end() > SystemTime::now());
 
-    let mut findings: Vec<_> = periods(server, platform)?
-        .into_iter()
-        .filter(|period| period.end() > SystemTime::now())
-        .map(describe)
-        .collect();
+    // The silence of a host consists of two periods, which give the same finding.
+    let mut findings: Vec<_> = periods.iter().map(Period::finding).collect();
     findings.sort_by(|left, right| left.target.cmp(&right.target));
     findings.dedup();
     Ok(findings)
@@ -94,16 +107,7 @@ pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
     let invalid = |reason: &str| Error::invalid("reading arguments", reason);
     let platform = args.platform.document()?.ok_or_else(|| invalid("--platform must name a document"))?;
     let object = &args.object;
-    let is_host = platform.host(&args.object).is_some();
-    let is_url = platform.monitoring.iter().any(|monitoring| monitoring.urls.contains(object));
-    let is_name = |name: &str| {
-        !name.is_empty()
-            && name
-                .bytes()
-                .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte))
-    };
-
-    if !(is_host || is_url || [1, 3].contains(&object.split('/').count()) && object.split('/').all(is_name)) {
+    if !is_object(&platform, object) {
         return Err(invalid(&format!("`{object}` is no host, namespace, workload or URL of the document"))
             .hint("a workload is named as in shop/deployment/api"));
     }
@@ -117,7 +121,8 @@ pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
     if args.end && !earlier.iter().any(|period| period.object() == object) {
         return Err(invalid(&format!("{object} has no silence")).hint("bareplane status lists them"));
     }
-    if let Some((duration, reason)) = args.duration.zip(args.reason.as_ref()) {
+
+    if let (Some(duration), Some(reason)) = (args.duration, &args.reason) {
         create(&server, &platform, object, *duration, reason)?;
     }
 
@@ -125,9 +130,26 @@ pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
         earlier.iter().filter(|period| period.object() == object || period.end() < SystemTime::now());
     let ids: Vec<_> = outdated.map(|period| &period.maintenanceid).collect();
     if !ids.is_empty() {
-        server.api.mutate::<Value>("maintenance.delete", &json!(ids)).context("ending a silence")?;
+        server.api.mutate::<IgnoredAny>("maintenance.delete", &json!(ids)).context("ending a silence")?;
     }
-    out.emit_findings(active(&server, &platform)?)
+
+    let silences = active(&server, &platform)?;
+    out.emit_findings(silences)
+}
+
+/// Whether `object` is a host or URL of the document, or has the form of a namespace or of NAMESPACE/KIND/NAME.
+fn is_object(platform: &Platform, object: &str) -> bool {
+    let is_host = platform.host(object).is_some();
+    let is_url = platform.monitoring.iter().flat_map(|monitoring| &monitoring.urls).any(|url| url == object);
+
+    let names: Vec<_> = object.split('/').collect();
+    let is_in_kubernetes = matches!(names.len(), 1 | 3) && names.into_iter().all(is_kubernetes_name);
+    is_host || is_url || is_in_kubernetes
+}
+
+fn is_kubernetes_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-.".contains(&byte);
+    !name.is_empty() && name.bytes().all(is_allowed)
 }
 
 fn create(
@@ -138,16 +160,11 @@ fn create(
     reason: &str,
 ) -> Result<()> {
     let group_id = super::host_group_id(server, platform)?;
-    let hosts: Vec<Value> = server.query_list(
-        "host.get",
-        &json!({"output": ["hostid"], "groupids": [group_id], "filter": {"host": object}}),
-    )?;
-    let equals = 0;
-    let any_tag = 2;
-    let tags: Vec<_> =
-        ["object", "namespace"].map(|tag| json!({"tag": tag, "operator": equals, "value": object})).into();
-    let mut scopes = vec![json!({"groups": [{"groupid": group_id}], "tags_evaltype": any_tag, "tags": tags})];
+    let query = json!({"output": ["hostid"], "groupids": [group_id], "filter": {"host": object}});
+    let hosts: Vec<HostId> = server.query_list("host.get", &query)?;
 
+    let tags = OBJECT_TAGS.map(|tag| json!({"tag": tag, "operator": EQUALS_IN_PERIOD, "value": object}));
+    let mut scopes = vec![json!({"groups": [{"groupid": group_id}], "tags_evaltype": ANY_TAG, "tags": tags})];
     // A host has problems of its own, and the cluster has others about it.
     if !hosts.is_empty() {
         scopes.push(json!({"hosts": hosts}));
@@ -160,19 +177,26 @@ fn create(
     for (number, scope) in scopes.iter_mut().enumerate() {
         scope["name"] = format!("{}{:x}-{number}", name_prefix(platform), now.as_micros()).into();
         scope["description"] = format!("{object}\n{reason}").into();
-        (scope["active_since"], scope["active_till"]) = (start.into(), end.into());
+        scope["active_since"] = start.into();
+        scope["active_till"] = end.into();
         scope["timeperiods"] =
             json!([{"start_date": start, "period": (end - start).max(MIN_PERIOD_SECONDS)}]);
     }
 
     server
         .api
-        .mutate::<Value>("maintenance.create", &json!(scopes))
+        .mutate::<IgnoredAny>("maintenance.create", &json!(scopes))
         .context(format!("silencing {object}"))?;
 
-    let query = json!({"output": ["eventid"], "groupids": [group_id], "evaltype": any_tag, "tags": tags.iter().map(|tag| json!({"tag": tag["tag"], "value": object, "operator": 1})).collect::<Value>()});
-    if hosts.is_empty() && server.query_list::<Value>("problem.get", &query)?.is_empty() {
+    if hosts.is_empty() && !has_open_problem(server, group_id.as_deref(), object)? {
         cli::info(format!("{object} has no open problem now; check its spelling if you have expected one"));
     }
     Ok(())
+}
+
+fn has_open_problem(server: &Server, group_id: Option<&str>, object: &str) -> Result<bool> {
+    let tags = OBJECT_TAGS.map(|tag| json!({"tag": tag, "value": object, "operator": EQUALS_IN_QUERY}));
+    let query = json!({"output": ["eventid"], "groupids": [group_id], "evaltype": ANY_TAG, "tags": tags});
+    let problems: Vec<IgnoredAny> = server.query_list("problem.get", &query)?;
+    Ok(!problems.is_empty())
 }

@@ -6,7 +6,7 @@ use cli::{Context, Error, Result, RunContext};
 use platform::Platform;
 use records::{Finding, Rule, Severity};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use zabbix::{Reply, Sender, Tls};
 
 use crate::server::Server;
@@ -27,6 +27,28 @@ struct Alert {
     error: String,
 }
 
+impl Alert {
+    fn is_sent(&self) -> bool {
+        self.status == "1"
+    }
+
+    fn finding(&self) -> Finding {
+        let addresses = self.sendto.replace('\n', ", ");
+        let outcome = if self.is_sent() { "sent" } else { &self.error };
+        RULE.pass_if(&addresses, self.is_sent()).with_current(outcome)
+    }
+}
+
+#[derive(Deserialize)]
+struct Trigger {
+    triggerid: String,
+}
+
+#[derive(Deserialize)]
+struct Event {
+    eventid: String,
+}
+
 struct Test<'a> {
     server: &'a Server,
     sender: Sender,
@@ -41,37 +63,38 @@ pub(super) fn run(
     psk: &str,
     context: &RunContext,
 ) -> Result<Vec<Finding>> {
-    let address = platform.endpoints.zabbix.as_ref().map_or("", |zabbix| &zabbix.server);
-    let values::Address { host, port } = address.parse().invalid("reading endpoints.zabbix.server")?;
-    let key = data_encoding::HEXLOWER_PERMISSIVE
-        .decode(super::read_secret(psk)?.trim().as_bytes())
-        .invalid(format!("reading the secret {psk}"))?;
-    let tls = Tls::Psk { identity: platform.psk_identity(), key };
-    let sender = Sender::new(vec![(host, port)], Some(&tls), false, ACTION_TIMEOUT, &context.stop)
-        .context("preparing to send")?;
+    let sender = open_sender(platform, psk, context)?;
     let mut test = Test { server, sender, host: platform.zabbix_cluster_host(), context };
 
+    // The test is repeated until the server must have loaded its actions.
     let give_up_at = Instant::now() + RELOAD_TIME;
     loop {
-        let alerts = test.raise();
+        let result = test.raise();
+        // The problem must end, even if waiting for its messages has failed.
         test.send("ok")?;
-        let finding = |alert: &Alert| {
-            let is_sent = alert.status == "1";
-            RULE.pass_if(&alert.sendto.replace('\n', ", "), is_sent).with_current(if is_sent {
-                "sent"
-            } else {
-                &alert.error
-            })
-        };
 
-        match &alerts?[..] {
-            [] if Instant::now() < give_up_at => {}
-            [] => {
-                return Ok(vec![RULE.pass_if(&test.host, false).with_current("Zabbix has made no message")]);
-            }
-            alerts => return Ok(alerts.iter().map(finding).collect()),
+        let alerts = result?;
+        if !alerts.is_empty() {
+            return Ok(alerts.iter().map(Alert::finding).collect());
+        }
+        if Instant::now() >= give_up_at {
+            return Ok(vec![RULE.pass_if(&test.host, false).with_current("Zabbix has made no message")]);
         }
     }
+}
+
+fn open_sender(platform: &Platform, psk: &str, context: &RunContext) -> Result<Sender> {
+    let address = platform.endpoints.zabbix.as_ref().map_or("", |zabbix| &zabbix.server);
+    let values::Address { host, port } = address.parse().invalid("reading endpoints.zabbix.server")?;
+
+    let hex_key = super::read_secret(psk)?;
+    let key = data_encoding::HEXLOWER_PERMISSIVE
+        .decode(hex_key.trim().as_bytes())
+        .invalid(format!("reading the secret {psk}"))?;
+    let tls = Tls::Psk { identity: platform.psk_identity(), key };
+
+    Sender::new(vec![(host, port)], Some(&tls), false, ACTION_TIMEOUT, &context.stop)
+        .context("preparing to send")
 }
 
 impl Test<'_> {
@@ -79,6 +102,7 @@ impl Test<'_> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let value = json!({"host": self.host, "key": "bareplane.test", "value": text, "clock": now.as_secs(), "ns": now.subsec_nanos()});
         let request = zabbix::encode_request(&[value]);
+
         let reply = match self.sender.send(None, &request, 1) {
             Ok(Reply::Redirect(proxy)) => self.sender.send(Some(&proxy), &request, 1),
             reply => reply,
@@ -90,17 +114,18 @@ impl Test<'_> {
         Ok(())
     }
 
-    /// Returns the ID of the latest test's event; null if there was none.
-    fn last_event(&self, triggers: &[Value]) -> Result<Value> {
-        let ids: Vec<_> = triggers.iter().map(|trigger| &trigger["triggerid"]).collect();
+    /// Returns the ID of the latest test's event; `None` if there was none.
+    fn last_event(&self, triggers: &[Trigger]) -> Result<Option<String>> {
+        let ids: Vec<_> = triggers.iter().map(|trigger| &trigger.triggerid).collect();
         let query = json!({"output": ["eventid"], "objectids": ids, "value": 1, "sortfield": "eventid", "sortorder": "DESC", "limit": 1});
-        Ok(self.server.query_list::<Value>("event.get", &query)?.pop().unwrap_or_default()["eventid"].clone())
+        let mut events: Vec<Event> = self.server.query_list("event.get", &query)?;
+        Ok(events.pop().map(|event| event.eventid))
     }
 
     /// Returns the messages of a new problem, once each is sent or has failed; none if no action has run.
     fn raise(&mut self) -> Result<Vec<Alert>> {
         let query = json!({"output": ["triggerid"], "host": self.host, "search": {"description": "Test of the alarms"}});
-        let triggers: Vec<Value> = self.server.query_list("trigger.get", &query)?;
+        let triggers: Vec<Trigger> = self.server.query_list("trigger.get", &query)?;
         if triggers.is_empty() {
             return Err(Error::invalid(format!("looking for the host {}", self.host), "Zabbix lacks it")
                 .hint("run `cluster-up --part monitoring`"));
@@ -109,15 +134,16 @@ impl Test<'_> {
         let earlier_event = self.last_event(&triggers)?;
         let sent_at = Instant::now();
         self.send("An operator is testing that problems reach you.")?;
+
         while !self.context.stop.sleep(POLL_INTERVAL) {
             let event = self.last_event(&triggers)?;
-            let query = json!({"output": ["sendto", "status", "error"], "eventids": [event]});
-            let alerts: Vec<Alert> = if event == earlier_event {
-                Vec::new()
-            } else {
-                self.server.query_list("alert.get", &query)?
-            };
-            let is_settled = alerts.iter().all(|alert| alert.status == "1" || !alert.error.is_empty());
+            let mut alerts: Vec<Alert> = Vec::new();
+            if event != earlier_event {
+                let query = json!({"output": ["sendto", "status", "error"], "eventids": [event]});
+                alerts = self.server.query_list("alert.get", &query)?;
+            }
+
+            let is_settled = alerts.iter().all(|alert| alert.is_sent() || !alert.error.is_empty());
             if is_settled && (!alerts.is_empty() || sent_at.elapsed() > ACTION_TIMEOUT) {
                 return Ok(alerts);
             }

@@ -9,7 +9,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use cli::{Context, Error, Result, RunContext};
 use records::{Action, Change, Finding, Rule, Severity, Status};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::de::IgnoredAny;
+use serde_json::json;
 
 use super::filter::{Filter, Tag};
 use crate::server::Server;
@@ -31,18 +32,18 @@ const CLOSING_MESSAGE: &str = "It has not ended. zbx-sync opens it again, so tha
 
 /// One address of a user.
 pub(super) struct Channel {
-    pub(super) media_type_id: Value,
+    pub(super) media_type_id: Option<String>,
     pub(super) address: String,
     /// Whether this run has changed where its messages go, so that earlier ones do not count.
     pub(super) is_redirected: bool,
 }
 
 pub(super) struct Recipient {
-    pub(super) user_id: Value,
+    pub(super) user_id: Option<String>,
     pub(super) channels: Vec<Channel>,
     pub(super) filters: Vec<Filter>,
-    /// The actions that send the start of a problem; null for one that is only planned.
-    pub(super) action_ids: Vec<Value>,
+    /// The actions that send the start of a problem; `None` for one that is only planned.
+    pub(super) action_ids: Vec<Option<String>>,
 }
 
 #[derive(Deserialize)]
@@ -90,14 +91,17 @@ impl Recipient {
             return false;
         }
 
-        let has_alert = |channel: &Channel| {
-            alerts.iter().any(|alert| {
-                let is_for_user = alert.event_id == event.id && self.user_id == alert.user_id;
-                let has_address = alert.sendto.lines().any(|address| address == channel.address);
-                is_for_user && channel.media_type_id == alert.media_type_id && has_address
-            })
-        };
-        self.channels.iter().any(|channel| channel.is_redirected || !has_alert(channel))
+        self.channels.iter().any(|channel| {
+            channel.is_redirected || !alerts.iter().any(|alert| self.has_received(alert, event, channel))
+        })
+    }
+
+    /// Whether `alert` has brought the event to this recipient, through this channel.
+    fn has_received(&self, alert: &Alert, event: &Event, channel: &Channel) -> bool {
+        alert.event_id == event.id
+            && self.user_id.as_ref() == Some(&alert.user_id)
+            && channel.media_type_id.as_ref() == Some(&alert.media_type_id)
+            && alert.sendto.lines().any(|address| address == channel.address)
     }
 }
 
@@ -131,7 +135,7 @@ impl Problem {
 
 pub(super) struct Unsent<'a> {
     pub(super) server: &'a Server,
-    pub(super) host_group_id: &'a Value,
+    pub(super) host_group_id: Option<&'a str>,
     pub(super) recipients: &'a [Recipient],
 }
 
@@ -139,47 +143,65 @@ impl Unsent<'_> {
     /// A problem that is acknowledged has reached a person. One that is silenced has no messages yet, so it counts only if
     /// the recipients have just changed.
     fn find(&self, has_changes: bool) -> Result<Vec<Problem>> {
-        if self.recipients.is_empty() || self.host_group_id.is_null() {
+        if self.recipients.is_empty() || self.host_group_id.is_none() {
             return Ok(Vec::new());
         }
 
-        let fields = ["eventid", "objectid", "name", "severity", "clock", "suppressed"];
-        let query = json!({"output": fields, "groupids": [self.host_group_id], "acknowledged": false,
-            "severities": [2, 3, 4, 5], "selectTags": "extend"});
-        let mut events: Vec<Event> = self.server.query_list("problem.get", &query)?;
-        events.retain(|event| has_changes || event.suppressed == "0");
+        let mut events = self.unacknowledged_events()?;
+        if !has_changes {
+            events.retain(|event| event.suppressed == "0");
+        }
         if events.is_empty() {
             return Ok(Vec::new());
         }
 
-        let event_ids: Vec<_> = events.iter().map(|event| &event.id).collect();
-        let action_ids = self.recipients.iter().flat_map(|recipient| &recipient.action_ids);
-        let action_ids: Vec<_> = action_ids.filter(|id| !id.is_null()).collect();
-        let fields = ["eventid", "userid", "mediatypeid", "sendto"];
-        let query = json!({"output": fields, "eventids": event_ids, "actionids": action_ids});
-        let alerts: Vec<Alert> = self.server.query_list("alert.get", &query)?;
+        let alerts = self.alerts(&events)?;
         events.retain(|event| self.recipients.iter().any(|recipient| recipient.lacks(event, &alerts)));
 
-        // No action runs for a disabled trigger, or one that depends on another problem.
+        let triggers = self.active_triggers(&events)?;
+        let mut problems = Vec::new();
+        for event in events {
+            if let Some(trigger) = triggers.iter().find(|trigger| trigger.id == event.trigger_id) {
+                problems.push(Problem::new(event, trigger));
+            }
+        }
+        Ok(problems)
+    }
+
+    fn unacknowledged_events(&self) -> Result<Vec<Event>> {
+        let fields = ["eventid", "objectid", "name", "severity", "clock", "suppressed"];
+        let query = json!({"output": fields, "groupids": [self.host_group_id], "acknowledged": false,
+            "severities": [2, 3, 4, 5], "selectTags": "extend"});
+        self.server.query_list("problem.get", &query)
+    }
+
+    /// Returns the messages that the recipients' actions have made for these events.
+    fn alerts(&self, events: &[Event]) -> Result<Vec<Alert>> {
+        let event_ids: Vec<_> = events.iter().map(|event| &event.id).collect();
+        let action_ids: Vec<_> =
+            self.recipients.iter().flat_map(|recipient| &recipient.action_ids).flatten().collect();
+
+        let fields = ["eventid", "userid", "mediatypeid", "sendto"];
+        let query = json!({"output": fields, "eventids": event_ids, "actionids": action_ids});
+        self.server.query_list("alert.get", &query)
+    }
+
+    /// Returns the events' triggers, except those for which no action runs: disabled ones, and those that depend on
+    /// another problem.
+    fn active_triggers(&self, events: &[Event]) -> Result<Vec<Trigger>> {
         let trigger_ids: Vec<_> = events.iter().map(|event| &event.trigger_id).collect();
         let query = json!({"output": ["triggerid", "manual_close", "recovery_mode"], "triggerids": trigger_ids,
             "monitored": true, "skipDependent": true});
-        let triggers: Vec<Trigger> = self.server.query_list("trigger.get", &query)?;
-
-        let with_trigger = |event: Event| {
-            let trigger = triggers.iter().find(|trigger| trigger.id == event.trigger_id)?;
-            Some(Problem::new(event, trigger))
-        };
-        Ok(events.into_iter().filter_map(with_trigger).collect())
+        self.server.query_list("trigger.get", &query)
     }
 
     /// Returns the unsent problems, without waiting.
     pub(super) fn list(&self, has_changes: bool) -> Result<Vec<Problem>> {
         let newest = UNIX_EPOCH.elapsed().unwrap_or_default().saturating_sub(MIN_AGE).as_secs();
         let mut problems = self.find(has_changes)?;
-        problems.retain(|problem| {
-            has_changes || problem.event.clock.parse().is_ok_and(|clock: u64| clock < newest)
-        });
+        if !has_changes {
+            problems.retain(|problem| problem.event.clock.parse().is_ok_and(|clock: u64| clock < newest));
+        }
         Ok(problems)
     }
 
@@ -213,11 +235,13 @@ impl Unsent<'_> {
     fn close(&self, event_ids: &[&str], context: &RunContext) -> Result<()> {
         let request =
             json!({"eventids": event_ids, "action": CLOSE_WITH_MESSAGE, "message": CLOSING_MESSAGE});
-        let _: Value =
-            self.server.api.mutate("event.acknowledge", &request).context("closing the unsent problems")?;
+        self.server
+            .api
+            .mutate::<IgnoredAny>("event.acknowledge", &request)
+            .context("closing the unsent problems")?;
 
         let query = json!({"output": ["eventid"], "eventids": event_ids});
-        while !self.server.query_list::<Value>("problem.get", &query)?.is_empty() {
+        while !self.server.query_list::<IgnoredAny>("problem.get", &query)?.is_empty() {
             pause(POLL_INTERVAL, context)?;
         }
         Ok(())
