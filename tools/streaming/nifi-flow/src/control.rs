@@ -3,9 +3,8 @@
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Out, StepReporter};
-use nifi::{Api, Component, ConnectionStatusSnapshot, ProcessorEntity, RunAction, Violation};
+use nifi::{Api, Bulletin, Component, ConnectionStatusSnapshot, ProcessorEntity, RunAction, Violation};
 use records::{Finding, Severity, Status};
-use serde_json::Value;
 
 use crate::server::ServerArgs;
 use crate::source::reader::SNAPSHOT_READER;
@@ -14,11 +13,6 @@ const STALL_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The queue usage from which back pressure is imminent, in percent.
 const FULL_QUEUE_PERCENT: i64 = 80;
-
-/// Returns a field of a bulletin. NiFi omits them all if the user may not read the bulletin's source.
-fn bulletin_field<'a>(bulletin: &'a Value, name: &str) -> &'a str {
-    bulletin[name].as_str().unwrap_or_default()
-}
 
 /// Whether a queue leads to the failure funnel, where `FlowFile`s wait for an operator.
 fn is_failure_queue(queue: &ConnectionStatusSnapshot) -> bool {
@@ -57,18 +51,16 @@ pub(crate) fn wait_until_drained(
     api.wait_until("rows are still on their way", || {
         let mut queues = api.queues(group_id)?;
         queues.retain(|queue| !is_failure_queue(queue) && queue.flow_files_queued > 0);
-        let describe = |queue: &ConnectionStatusSnapshot| {
-            format!("{} before {}", queue.flow_files_queued, queue.destination_name)
-        };
-        let queued: Vec<_> = queues.iter().map(describe).collect();
+        let queued: Vec<_> = queues.iter().map(describe_queue).collect();
+
         if queued != last_queued {
             last_queued = queued;
             changed_at = Instant::now();
-        } else if changed_at.elapsed() > STALL_TIMEOUT
-            && last_bulletin_id.is_some()
-            && api.bulletins(group_id, last_bulletin_id)?.iter().any(|bulletin| bulletin["level"] == "ERROR")
-        {
-            return Err(nifi::Error::Deadline(format!("the queues do not drain: {}", queued.join(", "))));
+        } else if changed_at.elapsed() > STALL_TIMEOUT && last_bulletin_id.is_some() {
+            let bulletins = api.bulletins(group_id, last_bulletin_id)?;
+            if bulletins.iter().any(Bulletin::is_error) {
+                return Err(nifi::Error::Deadline(format!("the queues do not drain: {}", queued.join(", "))));
+            }
         }
 
         let is_active = !queues.is_empty() || api.processor_statuses(group_id)?.iter().any(is_busy);
@@ -78,12 +70,21 @@ pub(crate) fn wait_until_drained(
     })
 }
 
+fn describe_queue(queue: &ConnectionStatusSnapshot) -> String {
+    format!("{} before {}", queue.flow_files_queued, queue.destination_name)
+}
+
 /// Returns the name and the validation errors of each invalid component.
 fn invalid_components(api: &Api, group_id: &str) -> nifi::Result<Vec<(String, String)>> {
-    let components = processor_components(api, group_id)?.chain(service_components(api, group_id)?);
-    let with_errors =
-        |component: Component| (component.name, component.validation_errors.unwrap_or_default().join("; "));
-    Ok(components.filter(Component::is_invalid).map(with_errors).collect())
+    let processors = processor_components(api, group_id)?;
+    let services = service_components(api, group_id)?;
+
+    let mut invalid = Vec::new();
+    for component in processors.chain(services).filter(Component::is_invalid) {
+        let errors = component.validation_errors.unwrap_or_default().join("; ");
+        invalid.push((component.name, errors));
+    }
+    Ok(invalid)
 }
 
 /// Enables the services and starts the processors. The result is negative if a component is invalid.
@@ -107,22 +108,19 @@ pub(crate) fn start_added_processors(
 ) -> nifi::Result<()> {
     let running_readers =
         before.iter().filter(|processor| is_reader(processor) && processor.has_state("RUNNING"));
-    let running_groups: Vec<_> = running_readers.filter_map(group_of).collect();
+    let running_groups: Vec<_> = running_readers.filter_map(ProcessorEntity::group_id).collect();
     if running_groups.is_empty() {
         return Ok(());
     }
 
-    let must_start = |processor: &ProcessorEntity| {
-        let is_added = before.iter().all(|earlier| earlier.id != processor.id);
-        is_added
-            && processor.has_state("STOPPED")
-            && group_of(processor).is_some_and(|id| running_groups.contains(&id))
-    };
-
     let mut added = Vec::new();
     api.wait_until("processors are being validated", || {
         added = api.processor_statuses(flow_id)?;
-        added.retain(must_start);
+        added.retain(|processor| {
+            let is_new = before.iter().all(|earlier| earlier.id != processor.id);
+            let is_in_running_source = processor.group_id().is_some_and(|id| running_groups.contains(&id));
+            is_new && is_in_running_source && processor.has_state("STOPPED")
+        });
         Ok(!added.iter().filter_map(|processor| processor.component.as_ref()).any(Component::is_validating))
     })?;
 
@@ -130,10 +128,6 @@ pub(crate) fn start_added_processors(
         api.set_run_status(processor, "RUNNING")?;
     }
     Ok(())
-}
-
-fn group_of(processor: &ProcessorEntity) -> Option<&str> {
-    processor.component.as_ref()?.parent_group_id.as_deref()
 }
 
 /// Enables the flow's services, and warns about each invalid component of the group. Returns whether all are valid.
@@ -179,13 +173,15 @@ pub(crate) fn stop(server: &ServerArgs, name: &str, immediately: bool, out: &mut
     let (api, group_id) = server.connect_to_group(name)?;
     let context = format!("stopping {name}");
     let mut steps = StepReporter::new(out);
+
     if !immediately {
-        let is_running = |processor: &&ProcessorEntity| processor.has_state("RUNNING");
-        let processors = api.processor_statuses(&group_id).context(&context)?;
-        for processor in processors.iter().filter(is_running).filter(|processor| is_reader(processor)) {
-            api.set_run_status(processor, "STOPPED").context(&context)?;
+        let mut running = api.processor_statuses(&group_id).context(&context)?;
+        running.retain(|processor| processor.has_state("RUNNING"));
+        for reader in running.iter().filter(|processor| is_reader(processor)) {
+            api.set_run_status(reader, "STOPPED").context(&context)?;
         }
-        if processors.iter().any(|processor| is_running(&processor)) {
+
+        if !running.is_empty() {
             wait_until_drained(&api, &group_id, None).context(&context)?;
             steps.done("drain")?;
         }
@@ -201,6 +197,7 @@ pub(crate) fn stop(server: &ServerArgs, name: &str, immediately: bool, out: &mut
 pub(crate) fn status(server: &ServerArgs, name: &str, out: &mut Out) -> cli::Result {
     let (api, group_id) = server.connect_to_group(name)?;
     let mut findings = collect_findings(&api, &group_id, name, None).context(server.error_context())?;
+
     let processors = api.processor_statuses(&group_id).context(server.error_context())?;
     let stopped_processors: Vec<_> =
         processors.iter().filter(|processor| !processor.has_state("RUNNING")).collect();
@@ -241,20 +238,23 @@ fn finding(target: &str, check: &str, status: Status, severity: Severity, reason
 }
 
 /// Converts the problems of the offline check into findings; one passing finding if there are none.
-pub(crate) fn problem_findings(problem_findings: &[Violation], component_count: usize) -> Vec<Finding> {
-    if problem_findings.is_empty() {
+pub(crate) fn problem_findings(violations: &[Violation], component_count: usize) -> Vec<Finding> {
+    if violations.is_empty() {
         let mut pass_finding =
             finding("flow", "extensions", Status::Pass, Severity::Info, "NiFi accepts all components");
         pass_finding.current(format!("{component_count} components"));
         return vec![pass_finding];
     }
 
-    let to_finding = |problem: &Violation| Finding {
-        current: problem.actual.clone(),
-        want: problem.expected.clone(),
-        ..finding(&problem.component, problem.check, Status::Fail, Severity::High, &problem.message)
-    };
-    problem_findings.iter().map(to_finding).collect()
+    violations.iter().map(violation_finding).collect()
+}
+
+fn violation_finding(violation: &Violation) -> Finding {
+    Finding {
+        current: violation.actual.clone(),
+        want: violation.expected.clone(),
+        ..finding(&violation.component, violation.check, Status::Fail, Severity::High, &violation.message)
+    }
 }
 
 /// Returns findings for invalid components, failed `FlowFile`s, full queues and bulletins.
@@ -265,50 +265,51 @@ pub(crate) fn collect_findings(
     after_bulletin_id: Option<i64>,
 ) -> nifi::Result<Vec<Finding>> {
     let mut findings = Vec::new();
-    let target_of = |component: &str| format!("{name}/{component}");
     for (component, reason) in invalid_components(api, group_id)? {
-        findings.push(finding(&target_of(&component), "invalid", Status::Fail, Severity::High, &reason));
+        let target = format!("{name}/{component}");
+        findings.push(finding(&target, "invalid", Status::Fail, Severity::High, &reason));
     }
 
-    for queue in api.queues(group_id)? {
-        let target = target_of(&format!("{} > {}", queue.source_name, queue.destination_name));
-        let queued_count = queue.flow_files_queued;
+    let queues = api.queues(group_id)?;
+    findings.extend(queues.iter().filter_map(|queue| queue_finding(name, queue)));
 
-        // The queue of a whole snapshot has room for only one.
-        let is_full = queued_count > 1
-            && queue.percent_use_count.max(queue.percent_use_bytes) >= Some(FULL_QUEUE_PERCENT);
-        if is_failure_queue(&queue) && queued_count > 0 {
-            let reason = "these files failed ten times";
-            let mut queue_finding = finding(&target, "stuck", Status::Fail, Severity::High, reason);
-            queue_finding
-                .current(format!("{queued_count} files"))
-                .want("0")
-                .fix("look at the queue in NiFi, and at the bulletins");
-            findings.push(queue_finding);
-        } else if is_full {
-            let reason = "a full queue blocks the processors before it";
-            let mut queue_finding = finding(&target, "full", Status::Warn, Severity::Medium, reason);
-            queue_finding.current(format!("{queued_count} files"));
-            findings.push(queue_finding);
-        }
-    }
-
-    for bulletin in api.bulletins(group_id, after_bulletin_id)? {
-        let is_error = bulletin_field(&bulletin, "level") == "ERROR";
-        let (status, severity) =
-            if is_error { (Status::Fail, Severity::High) } else { (Status::Warn, Severity::Low) };
-        let message: String =
-            bulletin_field(&bulletin, "message").split_whitespace().collect::<Vec<_>>().join(" ");
-        let mut bulletin_finding = finding(
-            &target_of(bulletin_field(&bulletin, "sourceName")),
-            "bulletin",
-            status,
-            severity,
-            &message,
-        );
-        bulletin_finding.current(bulletin_field(&bulletin, "timestamp"));
-        findings.push(bulletin_finding);
-    }
-
+    let bulletins = api.bulletins(group_id, after_bulletin_id)?;
+    findings.extend(bulletins.into_iter().map(|bulletin| bulletin_finding(name, bulletin)));
     Ok(findings)
+}
+
+/// Returns a finding if a queue holds failed `FlowFile`s, or is nearly full.
+fn queue_finding(flow_name: &str, queue: &ConnectionStatusSnapshot) -> Option<Finding> {
+    let target = format!("{flow_name}/{} > {}", queue.source_name, queue.destination_name);
+    let count = queue.flow_files_queued;
+
+    if is_failure_queue(queue) && count > 0 {
+        let mut stuck =
+            finding(&target, "stuck", Status::Fail, Severity::High, "these files failed ten times");
+        stuck
+            .current(format!("{count} files"))
+            .want("0")
+            .fix("look at the queue in NiFi, and at the bulletins");
+        return Some(stuck);
+    }
+
+    let percent_used = queue.percent_use_count.max(queue.percent_use_bytes);
+    // The queue of a whole snapshot has room for only one.
+    if count > 1 && percent_used >= Some(FULL_QUEUE_PERCENT) {
+        let reason = "a full queue blocks the processors before it";
+        let full = finding(&target, "full", Status::Warn, Severity::Medium, reason);
+        return Some(full.with_current(format!("{count} files")));
+    }
+    None
+}
+
+fn bulletin_finding(flow_name: &str, bulletin: Bulletin) -> Finding {
+    let (status, severity) =
+        if bulletin.is_error() { (Status::Fail, Severity::High) } else { (Status::Warn, Severity::Low) };
+    let target = format!("{flow_name}/{}", bulletin.source_name.unwrap_or_default());
+    let message = bulletin.message.unwrap_or_default();
+    let one_line = message.split_whitespace().collect::<Vec<_>>().join(" ");
+
+    finding(&target, "bulletin", status, severity, &one_line)
+        .with_current(bulletin.timestamp.unwrap_or_default())
 }

@@ -143,7 +143,7 @@ mod run;
 mod server;
 mod source;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
@@ -286,34 +286,47 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
-        Command::Render { render: options, nifi } => {
-            let flow = options.render(nifi)?;
-            let flow_json = serde_json::to_string_pretty(&flow).invalid("writing the flow")?;
-            out.write(flow_json.as_bytes())?;
-            out.write(b"\n")?;
-            Ok(Answer::Yes)
+        Command::Render { render, nifi } => print_flow(render, nifi, out),
+        Command::Check { render, nifi, manifests } => check_flow(render, nifi, manifests, out),
+        Command::Diff { render, server } => {
+            let reconciler = Reconciler::open(server, render)?;
+            reconciler.diff(out)
         }
-        Command::Check { render: options, nifi, manifests } => {
-            let flow = options.render(nifi)?;
-            let catalogue = Catalogue::read(manifests).context(format!("reading {}", manifests.display()))?;
-            let (problems, component_count) = nifi::check(&flow, &catalogue);
-            out.emit_findings(control::problem_findings(&problems, component_count))
+        Command::Plan { render, server, renew_secrets } => {
+            let reconciler = Reconciler::open(server, render)?;
+            reconciler.plan(secrets_to_read(*renew_secrets), out)
         }
-        Command::Diff { render: options, server } => Reconciler::open(server, options)?.diff(out),
-        Command::Plan { render: options, server, renew_secrets } => {
-            Reconciler::open(server, options)?.plan(secrets_to_read(*renew_secrets), out)
+        Command::Apply { render, server, renew_secrets, keep } => {
+            let mut reconciler = Reconciler::open(server, render)?;
+            reconciler.apply(secrets_to_read(*renew_secrets), keep, out)
         }
-        Command::Apply { render: options, server, renew_secrets, keep } => {
-            Reconciler::open(server, options)?.apply(secrets_to_read(*renew_secrets), keep, out)
+        Command::Undo { render, server, keep } => {
+            let mut reconciler = Reconciler::open(server, render)?;
+            reconciler.undo(keep, out)
         }
-        Command::Undo { render: options, server, keep } => Reconciler::open(server, options)?.undo(keep, out),
-        Command::Start(FlowArgs { name, server }) => control::start(server, name, out),
-        Command::Stop { flow: FlowArgs { name, server }, now } => control::stop(server, name, *now, out),
-        Command::Run { flow: FlowArgs { name, server }, step } => {
-            run::run(server, name, step.as_deref(), out)
-        }
-        Command::Status(FlowArgs { name, server }) => control::status(server, name, out),
+        Command::Start(flow) => control::start(&flow.server, &flow.name, out),
+        Command::Stop { flow, now } => control::stop(&flow.server, &flow.name, *now, out),
+        Command::Run { flow, step } => run::run(&flow.server, &flow.name, step.as_deref(), out),
+        Command::Status(flow) => control::status(&flow.server, &flow.name, out),
     }
+}
+
+fn print_flow(options: &RenderArgs, version: &Version, out: &mut Out) -> cli::Result {
+    let flow = options.render(version)?;
+    let flow_json = serde_json::to_string_pretty(&flow).invalid("writing the flow")?;
+
+    out.write(flow_json.as_bytes())?;
+    out.write(b"\n")?;
+    Ok(Answer::Yes)
+}
+
+/// Validates the flow against the extension manifests of a NiFi release.
+fn check_flow(options: &RenderArgs, version: &Version, manifests: &Path, out: &mut Out) -> cli::Result {
+    let flow = options.render(version)?;
+    let catalogue = Catalogue::read(manifests).context(format!("reading {}", manifests.display()))?;
+
+    let (violations, component_count) = nifi::check(&flow, &catalogue);
+    out.emit_findings(control::problem_findings(&violations, component_count))
 }
 
 fn secrets_to_read(should_renew: bool) -> SecretSelection {
@@ -321,6 +334,7 @@ fn secrets_to_read(should_renew: bool) -> SecretSelection {
 }
 
 impl RenderArgs {
+    /// Reads the pipeline document, and completes its Kafka settings from the platform document.
     fn read_pipeline(&self) -> cli::Result<Pipeline> {
         let mut document = pipeline_options::read(&self.pipeline)?;
         if let Some(kafka) = &mut document.kafka {
@@ -332,6 +346,7 @@ impl RenderArgs {
         Ok(document)
     }
 
+    /// Returns the flow as a snapshot for this version of NiFi.
     fn render(&self, version: &Version) -> cli::Result<Value> {
         let pipeline = self.read_pipeline()?;
         flow::render(&pipeline, self, version)

@@ -52,6 +52,23 @@ pub(crate) struct Reconciler<'a> {
     desired_flow: Value,
 }
 
+/// Whether the last apply can be reverted.
+enum UndoDecision {
+    Revert(Box<JournalEntry>),
+    Refuse { code: &'static str, reason: String, hint: &'static str },
+}
+
+impl UndoDecision {
+    fn other_target(reason: String) -> Self {
+        let hint = "give undo the same --url and --parent-group as apply";
+        Self::Refuse { code: "other-target", reason, hint }
+    }
+
+    fn changed_since(reason: String, hint: &'static str) -> Self {
+        Self::Refuse { code: "changed_since", reason, hint }
+    }
+}
+
 /// The changes that an apply would make.
 struct Plan {
     /// The rendered flow, merged with the users' manual changes.
@@ -87,14 +104,13 @@ impl<'a> Reconciler<'a> {
         Ok(reconciler)
     }
 
+    /// Reads the parameter context again, and the group with this ID.
     fn reload(&mut self, group: Option<String>) -> cli::Result<()> {
         let context = self.server.error_context();
         self.parameter_context = self.api.parameter_context(&self.pipeline.name).context(&context)?;
         self.group = None;
         if let Some(group) = group {
-            let processors = self.api.processors(&group).context(&context)?;
-            let services = self.api.services(&group).context(&context)?;
-            self.defaults = PropertyDefaults::from_components(&processors, &services);
+            self.defaults = self.api.property_defaults(&group).context(&context)?;
             let snapshot = self.api.snapshot(&group).context(&context)?;
             self.group = Some((group, snapshot));
         }
@@ -132,7 +148,7 @@ impl<'a> Reconciler<'a> {
 
     fn build_plan(&self, secrets: SecretSelection) -> cli::Result<Plan> {
         let name = &self.pipeline.name;
-        let mut parameters = parameters::required_updates(
+        let parameters = parameters::required_updates(
             &self.pipeline,
             &self.desired_flow,
             self.parameter_context.as_ref(),
@@ -144,12 +160,25 @@ impl<'a> Reconciler<'a> {
             findings.push(FOREIGN_GROUP_RULE.pass_if(name, false));
         }
 
-        let flow = self.with_manual_changes(&self.desired_flow).unwrap_or_else(|finding| {
-            findings.push(*finding);
-            self.desired_flow.clone()
-        });
-        let Some(context) = &self.parameter_context else { return Ok(Plan { flow, parameters, findings }) };
+        let flow = match self.with_manual_changes(&self.desired_flow) {
+            Ok(flow) => flow,
+            Err(finding) => {
+                findings.push(*finding);
+                self.desired_flow.clone()
+            }
+        };
 
+        let mut plan = Plan { flow, parameters, findings };
+        if let Some(context) = &self.parameter_context {
+            self.check_context_owner(context, &mut plan);
+            self.remove_unused_parameters(context, &mut plan);
+        }
+        Ok(plan)
+    }
+
+    /// Adds a finding if the plan would overwrite the parameters of another flow.
+    fn check_context_owner(&self, context: &ParameterContext, plan: &mut Plan) {
+        let name = &self.pipeline.name;
         // Users may create the context beforehand to hold the secrets, and may use the rendered one in their
         // own groups.
         let other_groups = self.other_users_of_context();
@@ -157,85 +186,86 @@ impl<'a> Reconciler<'a> {
             Some(_) => other_groups.contains(&name.as_str()),
             None => !other_groups.is_empty() || context.description != flow::RENDERED_COMMENT,
         };
-        let overwritten_parameters =
-            parameters.iter().filter(|(_, update)| !parameters::value(update.before.as_ref()).is_null());
-        let overwritten_parameters: Vec<_> = overwritten_parameters.map(|(name, _)| name.as_str()).collect();
 
-        if is_foreign && !overwritten_parameters.is_empty() {
-            findings.push(
-                FOREIGN_CONTEXT_RULE
-                    .pass_if(name, false)
-                    .with_current(format!("other values of {}", overwritten_parameters.join(", "))),
-            );
+        let overwritten: Vec<_> = plan
+            .parameters
+            .iter()
+            .filter(|(_, update)| !parameters::value(update.before.as_ref()).is_null())
+            .map(|(name, _)| name.as_str())
+            .collect();
+        if is_foreign && !overwritten.is_empty() {
+            let current = format!("other values of {}", overwritten.join(", "));
+            plan.findings.push(FOREIGN_CONTEXT_RULE.pass_if(name, false).with_current(current));
+        }
+    }
+
+    /// Plans to delete the rendered parameters that nothing uses any longer. A secret stays, with a warning.
+    fn remove_unused_parameters(&self, context: &ParameterContext, plan: &mut Plan) {
+        if !self.other_users_of_context().is_empty() {
+            return;
         }
 
-        let rendered_parameters = parameters::rendered_parameters(&self.desired_flow, &self.pipeline);
-        let flow_json = flow["flowContents"].to_string();
-        for (parameter, live_parameter) in
-            context.parameters.iter().filter(|(_, live_parameter)| parameters::is_rendered(live_parameter))
-        {
+        let desired_parameters = parameters::rendered_parameters(&self.desired_flow, &self.pipeline);
+        let flow_json = plan.flow["flowContents"].to_string();
+        for (name, parameter) in &context.parameters {
+            let is_desired = desired_parameters.contains_key(name.as_str());
             let is_referenced =
-                ["#{", "#{'"].iter().any(|prefix| flow_json.contains(&format!("{prefix}{parameter}")));
-            if rendered_parameters.contains_key(parameter.as_str())
-                || is_referenced
-                || !other_groups.is_empty()
-            {
+                ["#{", "#{'"].iter().any(|prefix| flow_json.contains(&format!("{prefix}{name}")));
+            if !parameters::is_rendered(parameter) || is_desired || is_referenced {
                 continue;
             }
 
-            if parameters::holds_secret(live_parameter) {
-                findings.push(
-                    LEFT_OVER_SECRET_RULE.finding(&format!("parameter {parameter} of {name}"), Status::Warn),
-                );
+            if parameters::holds_secret(parameter) {
+                let target = format!("parameter {name} of {}", self.pipeline.name);
+                plan.findings.push(LEFT_OVER_SECRET_RULE.finding(&target, Status::Warn));
             } else {
-                parameters.insert(
-                    parameter.clone(),
-                    Update { before: Some(parameters::writable_fields(live_parameter)), after: None },
-                );
+                let deletion = Update { before: Some(parameters::writable_fields(parameter)), after: None };
+                plan.parameters.insert(name.clone(), deletion);
             }
         }
-
-        Ok(Plan { flow, parameters, findings })
     }
 
     /// Returns one change record for each source, one for the shared components, and one for the parameters.
     fn changes(&self, plan: &Plan) -> Vec<Change> {
         let live_state = self.live_state();
-        let group_path =
-            |setting: &str| setting.split_once('/').map_or(String::new(), |(group, _)| format!("/{group}"));
-        let mut texts_by_group: BTreeMap<String, [String; 2]> = BTreeMap::new();
-        for (side, settings) in
-            [&live_state.settings, &live_state.settings_of(Some(&plan.flow))].into_iter().enumerate()
-        {
-            for (name, value) in settings {
-                texts_by_group.entry(group_path(name)).or_default()[side] += &format!("{name}: {value}\n");
-            }
+        let planned_settings = live_state.settings_of(Some(&plan.flow));
+
+        let mut texts_by_group: BTreeMap<String, (String, String)> = BTreeMap::new();
+        for (name, value) in &live_state.settings {
+            let (old, _) = texts_by_group.entry(group_path(name)).or_default();
+            *old += &format!("{name}: {value}\n");
+        }
+        for (name, value) in &planned_settings {
+            let (_, new) = texts_by_group.entry(group_path(name)).or_default();
+            *new += &format!("{name}: {value}\n");
         }
 
         let name = &self.pipeline.name;
         let flow_changes = texts_by_group
             .into_iter()
-            .filter_map(|(path, [old, new])| change_record(format!("{name}{path}"), &old, &new));
+            .filter_map(|(path, (old, new))| change_record(format!("{name}{path}"), &old, &new));
         flow_changes.chain(self.parameter_change(&plan.parameters)).collect()
     }
 
     fn parameter_change(&self, updates: &Updates) -> Option<Change> {
-        let mut display_values = [FlowSettings::new(), FlowSettings::new()];
+        let mut old_values = FlowSettings::new();
+        let mut new_values = FlowSettings::new();
         for (name, update) in updates {
             let before = parameters::display_value(update.before.as_ref());
             let after = parameters::display_value(update.after.as_ref());
-            // A renewed secret looks the same before and after.
-            display_values[0].extend(
-                before.filter(|before| Some(before) != after.as_ref()).map(|text| (name.clone(), text)),
-            );
-            display_values[1].extend(after.map(|text| (name.clone(), text)));
+
+            // A renewed secret looks the same before and after, so it is shown as added.
+            let looks_different = before != after;
+            if looks_different && let Some(before) = before {
+                old_values.insert(name.clone(), before);
+            }
+            if let Some(after) = after {
+                new_values.insert(name.clone(), after);
+            }
         }
 
-        change_record(
-            format!("parameters of {}", self.pipeline.name),
-            &format_settings(&display_values[0]),
-            &format_settings(&display_values[1]),
-        )
+        let target = format!("parameters of {}", self.pipeline.name);
+        change_record(target, &format_settings(&old_values), &format_settings(&new_values))
     }
 
     pub(crate) fn plan(&self, secrets: SecretSelection, out: &mut Out) -> cli::Result {
@@ -256,11 +286,13 @@ impl<'a> Reconciler<'a> {
         let mut desired_settings = live_state.settings_of(Some(&plan.flow));
         let mut live_settings = live_state.settings;
         for (name, update) in &plan.parameters {
-            let to_setting = |parameter: Option<&Value>| {
-                parameters::display_value(parameter).map(|text| (format!("parameters.{name}"), text))
-            };
-            desired_settings.extend(to_setting(update.after.as_ref()));
-            live_settings.extend(to_setting(update.before.as_ref()));
+            let key = format!("parameters.{name}");
+            if let Some(text) = parameters::display_value(update.after.as_ref()) {
+                desired_settings.insert(key.clone(), text);
+            }
+            if let Some(text) = parameters::display_value(update.before.as_ref()) {
+                live_settings.insert(key, text);
+            }
         }
 
         let mut paths: Vec<_> = desired_settings.keys().chain(live_settings.keys()).collect();
@@ -373,47 +405,14 @@ impl<'a> Reconciler<'a> {
     pub(crate) fn undo(&mut self, journal_dir: &Path, out: &mut Out) -> cli::Result {
         let name = self.pipeline.name.clone();
         let journal = Journal::new(journal_dir, &name, &self.parent_id);
-        let mut refuse = |code: &str, reason: &str, hint: &str| -> cli::Result {
-            cli::warn_with_hint(format!("undoing the change of {name}: {code}: {reason}"), hint);
-            StepReporter::new(out).failed("undo", code)?;
-            Ok(Answer::No)
+        let entry = match self.undoable_apply(&journal)? {
+            UndoDecision::Revert(entry) => entry,
+            UndoDecision::Refuse { code, reason, hint } => {
+                cli::warn_with_hint(format!("undoing the change of {name}: {code}: {reason}"), hint);
+                StepReporter::new(out).failed("undo", code)?;
+                return Ok(Answer::No);
+            }
         };
-
-        let options_hint = "give undo the same --url and --parent-group as apply";
-        if journal.is_only_for_other_parents() {
-            return refuse(
-                "other-target",
-                "the last apply changed another NiFi or parent group",
-                options_hint,
-            );
-        }
-
-        let Some(entry) = journal.last_apply(&self.live_state())? else {
-            return refuse(
-                "changed_since",
-                "the flow was changed by another user",
-                "nifi-flow diff shows the change",
-            );
-        };
-        if !entry.is_for(&self.server.url()) {
-            let reason = format!("the last apply changed {}", entry.url.unwrap_or_default());
-            return refuse("other-target", &reason, options_hint);
-        }
-
-        let added_components = match (&entry.before, &self.group) {
-            (Some(before), _) => self.with_manual_changes(before).err().and_then(|finding| finding.current),
-            (None, Some((_, live))) => Some(nifi::added_components(&live["flowContents"]).join(", ")),
-            (None, None) => None,
-        };
-        if let Some(added_components) =
-            added_components.filter(|added_components| !added_components.is_empty())
-        {
-            return refuse(
-                "changed_since",
-                &format!("a user has added {added_components}"),
-                "move or delete that in NiFi",
-            );
-        }
 
         let settings_before = self.live_state().settings;
         // If the flow is deleted, keep the parameters that another group has started to use.
@@ -444,14 +443,46 @@ impl<'a> Reconciler<'a> {
             .before
             .as_ref()
             .map(|before| self.with_manual_changes(before).unwrap_or_else(|_| before.clone()));
-        if live_state.settings_of(restored_flow.as_ref()) != live_state.settings
-            || !is_shared && !entry.reverts(&live_state).is_empty()
-        {
+        let is_flow_restored = live_state.settings_of(restored_flow.as_ref()) == live_state.settings;
+        let are_parameters_restored = is_shared || entry.reverts(&live_state).is_empty();
+        if !is_flow_restored || !are_parameters_restored {
             return out.emit_findings([INEFFECTIVE_CHANGE_RULE.pass_if(&name, false)]);
         }
 
         journal.discard(&entry)?;
         Ok(Answer::Yes)
+    }
+
+    /// Finds the last apply, and refuses if it had another target, or if users have changed the flow since.
+    fn undoable_apply(&self, journal: &Journal) -> cli::Result<UndoDecision> {
+        if journal.is_only_for_other_parents() {
+            let reason = "the last apply changed another NiFi or parent group".to_owned();
+            return Ok(UndoDecision::other_target(reason));
+        }
+
+        let Some(entry) = journal.last_apply(&self.live_state())? else {
+            let reason = "the flow was changed by another user".to_owned();
+            return Ok(UndoDecision::changed_since(reason, "nifi-flow diff shows the change"));
+        };
+        if !entry.is_for(&self.server.url()) {
+            let reason = format!("the last apply changed {}", entry.url.unwrap_or_default());
+            return Ok(UndoDecision::other_target(reason));
+        }
+
+        let lost_components = match (&entry.before, &self.group) {
+            (Some(before), _) => match self.with_manual_changes(before) {
+                Ok(_) => String::new(),
+                Err(finding) => finding.current.unwrap_or_default(),
+            },
+            (None, Some((_, live))) => nifi::added_components(&live["flowContents"]).join(", "),
+            (None, None) => String::new(),
+        };
+        if !lost_components.is_empty() {
+            let reason = format!("a user has added {lost_components}");
+            return Ok(UndoDecision::changed_since(reason, "move or delete that in NiFi"));
+        }
+
+        Ok(UndoDecision::Revert(Box::new(entry)))
     }
 
     /// Deletes the group. Its parameter context is deleted too, unless it existed before the apply, has
@@ -463,11 +494,10 @@ impl<'a> Reconciler<'a> {
             self.reload(None)?;
         }
 
-        let Some(context) =
-            self.parameter_context.as_ref().filter(|_| self.other_users_of_context().is_empty())
-        else {
+        let Some(context) = &self.parameter_context else { return Ok(()) };
+        if !self.other_users_of_context().is_empty() {
             return Ok(());
-        };
+        }
         if had_context || !context.parameters.values().all(parameters::is_rendered) {
             return self.write_parameters(reverts, |_| true);
         }
@@ -477,13 +507,24 @@ impl<'a> Reconciler<'a> {
     }
 }
 
+/// Returns `/SOURCE` for a setting in the group of a source, and nothing for a shared one.
+fn group_path(setting: &str) -> String {
+    match setting.split_once('/') {
+        Some((group, _)) => format!("/{group}"),
+        None => String::new(),
+    }
+}
+
 fn format_settings(settings: &FlowSettings) -> String {
     settings.iter().flat_map(|(name, value)| [name, ": ", value, "\n"]).collect()
 }
 
 fn change_record(target: String, old: &str, new: &str) -> Option<Change> {
+    if old == new {
+        return None;
+    }
+
     let action = match (old, new) {
-        (old, new) if old == new => return None,
         ("", _) => Action::Create,
         (_, "") => Action::Delete,
         _ => Action::Update,

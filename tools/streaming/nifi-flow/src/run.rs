@@ -17,16 +17,17 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 /// Runs the flow once, from the tables to the topics, and stops it. With `step`, the shared services stay enabled.
 pub(crate) fn run(server: &ServerArgs, name: &str, step: Option<&str>, out: &mut Out) -> cli::Result {
     let (api, flow_id) = server.connect_to_group(name)?;
-    let name = step.map_or(name.to_owned(), |step| format!("{name}/{step}"));
+    let name = match step {
+        Some(step) => format!("{name}/{step}"),
+        None => name.to_owned(),
+    };
     let context = format!("running {name}");
     let group_id = match step {
-        Some(step) => api.find_group(Some(&flow_id), step).context(&context)?.1,
-        None => Some(flow_id.clone()),
+        Some(step) => find_source(&api, &flow_id, step, &context)?,
+        None => flow_id.clone(),
     };
-    let group_id = group_id
-        .ok_or_else(|| Error::invalid(&context, "no such source").hint("nifi-flow apply creates it"))?;
-    let processors = api.processor_statuses(&group_id).context(&context)?;
 
+    let processors = api.processor_statuses(&group_id).context(&context)?;
     // The other processors still run after an interrupted run.
     if processors.iter().any(|processor| is_reader(processor) && processor.has_state("RUNNING")) {
         return Err(Error::invalid(context, "it is already running").hint("run nifi-flow stop first"));
@@ -37,8 +38,8 @@ pub(crate) fn run(server: &ServerArgs, name: &str, step: Option<&str>, out: &mut
 
     // Bulletins that exist already do not belong to this run.
     let old_bulletins = api.bulletins(&group_id, None).context(&context)?;
-    let last_bulletin_id =
-        old_bulletins.iter().filter_map(|bulletin| bulletin["id"].as_i64()).max().unwrap_or(-1);
+    let last_bulletin_id = old_bulletins.iter().filter_map(|bulletin| bulletin.id).max().unwrap_or(-1);
+
     let mut steps = StepReporter::new(out);
     let stop = Arc::new(StopSignal::on_signals().unavailable(&context)?);
     let result = run_once_and_stop(&api, &group_id, &processors, last_bulletin_id, &stop).context(&context);
@@ -46,14 +47,29 @@ pub(crate) fn run(server: &ServerArgs, name: &str, step: Option<&str>, out: &mut
         steps.done(&format!("run {name}"))?;
     }
 
-    let findings =
-        collect_findings(&api.stopped_by(&stop), &group_id, &name, Some(last_bulletin_id)).context(&context);
-    let answer = findings.and_then(|findings| {
-        out.emit_findings(
-            findings.iter().filter(|finding| finding.check == "bulletin" || finding.check == "stuck"),
-        )
-    });
+    // The findings may explain a failure, so they are printed in any case.
+    let answer = report_problems(&api.stopped_by(&stop), &group_id, &name, last_bulletin_id, &context, out);
     result.and(answer)
+}
+
+/// Returns the ID of a source's group.
+fn find_source(api: &Api, flow_id: &str, source: &str, context: &str) -> cli::Result<String> {
+    let (_, group_id) = api.find_group(Some(flow_id), source).context(context)?;
+    group_id.ok_or_else(|| Error::invalid(context, "no such source").hint("nifi-flow apply creates it"))
+}
+
+/// Prints the bulletins of the run, and the queues of failed rows.
+fn report_problems(
+    api: &Api,
+    group_id: &str,
+    name: &str,
+    last_bulletin_id: i64,
+    context: &str,
+    out: &mut Out,
+) -> cli::Result {
+    let mut findings = collect_findings(api, group_id, name, Some(last_bulletin_id)).context(context)?;
+    findings.retain(|finding| finding.check == "bulletin" || finding.check == "stuck");
+    out.emit_findings(findings)
 }
 
 /// Runs the flow once, and then stops it, even after an error or a signal.
@@ -67,6 +83,7 @@ fn run_once_and_stop(
     let run_api = api.with_time_reserved(STOP_TIMEOUT).stopped_by(stop);
     let run_result = read_tables(&run_api, group_id, processors, last_bulletin_id)
         .and_then(|()| wait_until_drained(&run_api, group_id, Some(last_bulletin_id)));
+
     let shutdown_api = api.with_timeout(STOP_TIMEOUT);
     let api = if stop.is_requested() { &shutdown_api } else { api };
     let stop_result = api
@@ -146,7 +163,8 @@ mod tests {
             }
 
             let status = json!({"aggregateSnapshot": {"activeThreadCount": active_threads}});
-            let response = json!({"processors": [{"id": "p", "status": status}]}).to_string();
+            let response =
+                json!({"processors": [{"id": "p", "status": status}], "controllerServices": []}).to_string();
             let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}", response.len());
 
             // The client may have disconnected.

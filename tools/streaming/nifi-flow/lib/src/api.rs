@@ -1,22 +1,30 @@
 //! A client for the NiFi REST API.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use http_client::{Client, Request};
 use process::StopSignal;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::check::array_items;
-use crate::entity::{ConnectionStatusSnapshot, ControllerServiceEntity, ProcessorEntity, parse_items};
-use crate::{Error, Result, Version};
+use crate::entity::{Bulletin, ConnectionStatusSnapshot, ControllerServiceEntity, ProcessorEntity};
+use crate::response::{
+    AboutEntity, BulletinBoardEntity, ControllerServicesEntity, Identified, ParameterContextEntity,
+    ParameterContextsEntity, ProcessGroupEntity, ProcessGroupFlowEntity, ProcessGroupStatusEntity,
+    ProcessGroupsEntity, ProcessorsEntity, RequestEntity, RequestProgress, Revision, Revisioned,
+    SubmittedRequest, decode,
+};
+use crate::{Error, ParameterContext, PropertyDefaults, Result, Version};
 
 /// The size limit for a response. A large flow has a few megabytes.
 const MAX_RESPONSE_BYTES: u64 = 256 << 20;
 /// The delay between polls of an unfinished operation.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The horizontal distance between groups on the canvas, in pixels.
+const GROUP_SPACING: f64 = 440.0;
 
 /// A REST client for one NiFi server. All its requests share one deadline.
 #[derive(Debug)]
@@ -33,35 +41,6 @@ pub enum RunAction {
     Start,
     /// Stops or disables all components.
     Stop,
-}
-
-/// A `NiFi` parameter context: a named set of parameters that process groups are bound to.
-#[derive(Clone, Debug)]
-pub struct ParameterContext {
-    /// The context's UUID.
-    pub id: String,
-    /// The free-text description stored with the parameter context.
-    pub description: String,
-    /// The parameters by name.
-    pub parameters: BTreeMap<String, Value>,
-    bound_groups: Vec<Value>,
-}
-
-impl ParameterContext {
-    /// Returns the names of the bound groups, without `group` and the bound groups below it.
-    pub fn bound_groups_outside(&self, group: Option<&str>) -> Vec<&str> {
-        let is_inside = |bound: &Value| {
-            let ancestors = std::iter::successors(Some(bound), |child| {
-                self.bound_groups.iter().find(|parent| parent["id"] == child["component"]["parentGroupId"])
-            });
-            let mut ancestors = ancestors.take(self.bound_groups.len());
-            group.is_some_and(|id| {
-                ancestors.any(|ancestor| ancestor["id"] == id || ancestor["component"]["parentGroupId"] == id)
-            })
-        };
-        let outside_groups = self.bound_groups.iter().filter(|bound| !is_inside(bound));
-        outside_groups.map(|bound| bound["component"]["name"].as_str().unwrap_or_default()).collect()
-    }
 }
 
 impl Api {
@@ -97,10 +76,12 @@ impl Api {
     /// # Errors
     /// As [`Api::get`]. NiFi issues tokens only over HTTPS.
     pub fn log_in(&self, user: &str, password: &str) -> Result<String> {
-        let [user, password] = [user, password].map(|text| http_client::percent_encode(text, ""));
+        let user = http_client::percent_encode(user, "");
+        let password = http_client::percent_encode(password, "");
         let request = Request::new("POST", &format!("{}/access/token", self.base_url))
             .header("content-type", "application/x-www-form-urlencoded")
             .body(format!("username={user}&password={password}"));
+
         let token = self.http.send(&request, self.deadline)?.error_for_status()?.bytes(1 << 20)?;
         Ok(String::from_utf8_lossy(&token).trim().to_owned())
     }
@@ -108,11 +89,18 @@ impl Api {
     /// Sends a GET request for a path below `/nifi-api`.
     ///
     /// # Errors
-    /// Fails unless a successful response arrives by the deadline.
-    pub fn get(&self, path: &str) -> Result<Value> {
-        self.send("GET", path, None)
+    /// Fails unless a successful response arrives by the deadline, and has the fields of a `T`.
+    pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
+        let response = self.send("GET", path, None)?;
+        decode("GET", path, response)
     }
 
+    fn post<T: DeserializeOwned>(&self, path: &str, body: &Value) -> Result<T> {
+        let response = self.send("POST", path, Some(body))?;
+        decode("POST", path, response)
+    }
+
+    /// Sends a request, and returns the body of the response; null if it is empty.
     fn send(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
         let mut request = Request::new(method, &format!("{}{path}", self.base_url));
         if let Some(body) = body {
@@ -124,6 +112,7 @@ impl Api {
             Err(http_client::Error::Status { status: 409, text, .. }) => return Err(Error::Rejected(text)),
             response => response?,
         };
+
         let response_bytes = response.bytes(MAX_RESPONSE_BYTES)?;
         if response_bytes.is_empty() {
             return Ok(Value::Null);
@@ -146,18 +135,17 @@ impl Api {
 
     /// Submits an asynchronous request, polls it below `status_path` until it completes, and deletes it.
     fn run_async_request(&self, path: &str, body: &Value, status_path: &str) -> Result<()> {
-        let submit_response = self.send("POST", path, Some(body))?;
-        let request_id = required_string(&submit_response["request"]["requestId"])?;
-        let request_path = format!("{status_path}/{request_id}");
-        let completed_request = self.poll_until("the change is still running", || {
-            let request = self.get(&request_path)?["request"].take();
-            Ok(if request["complete"] == true { Some(request) } else { None })
+        let submitted: RequestEntity<SubmittedRequest> = self.post(path, body)?;
+        let request_path = format!("{status_path}/{}", submitted.request.request_id);
+        let outcome = self.poll_until("the change is still running", || {
+            let RequestEntity::<RequestProgress> { request } = self.get(&request_path)?;
+            Ok(if request.complete { Some(request) } else { None })
         });
 
         // Delete the request whatever its outcome. If that fails, the server expires it later.
         let _ = self.send("DELETE", &request_path, None);
-        match completed_request?["failureReason"].as_str() {
-            Some(reason) => Err(Error::Rejected(reason.to_owned())),
+        match outcome?.failure_reason {
+            Some(reason) => Err(Error::Rejected(reason)),
             None => Ok(()),
         }
     }
@@ -167,8 +155,8 @@ impl Api {
     /// # Errors
     /// As [`Api::get`], and if the version is not supported.
     pub fn version(&self) -> Result<Version> {
-        let about = self.get("/flow/about")?;
-        let version = required_string(&about["about"]["version"])?;
+        let AboutEntity { about } = self.get("/flow/about")?;
+        let version = about.version;
         version.parse().map_err(|error| Error::Unexpected(format!("its version is {version}: {error}")))
     }
 
@@ -180,18 +168,26 @@ impl Api {
     pub fn find_group(&self, parent: Option<&str>, name: &str) -> Result<(String, Option<String>)> {
         let parent = match parent {
             Some(id) => id.to_owned(),
-            None => required_string(&self.get("/flow/process-groups/root")?["processGroupFlow"]["id"])?,
+            None => self.root_group()?,
         };
-        let groups = self.get(&format!("/process-groups/{parent}/process-groups"))?;
-        let matching_groups: Vec<_> = array_items(&groups["processGroups"])
-            .filter(|group| group["component"]["name"] == name)
-            .collect();
+        let mut groups = self.child_groups(&parent)?;
+        groups.retain(|group| group.name() == Some(name));
 
-        match matching_groups[..] {
+        match &groups[..] {
             [] => Ok((parent, None)),
-            [group] => Ok((parent, Some(required_string(&group["id"])?))),
-            _ => Err(Error::Unexpected(format!("{} groups are named {name}", matching_groups.len()))),
+            [group] => Ok((parent, Some(group.id.clone()))),
+            _ => Err(Error::Unexpected(format!("{} groups are named {name}", groups.len()))),
         }
+    }
+
+    fn root_group(&self) -> Result<String> {
+        let root: ProcessGroupFlowEntity = self.get("/flow/process-groups/root")?;
+        Ok(root.process_group_flow.id)
+    }
+
+    fn child_groups(&self, parent: &str) -> Result<Vec<ProcessGroupEntity>> {
+        let response: ProcessGroupsEntity = self.get(&format!("/process-groups/{parent}/process-groups"))?;
+        Ok(response.process_groups)
     }
 
     /// Downloads the current flow of a group as a `RegisteredFlowSnapshot`.
@@ -207,22 +203,23 @@ impl Api {
     /// # Errors
     /// As [`Api::get`].
     pub fn create_group(&self, parent: &str, name: &str, snapshot: &Value) -> Result<String> {
-        let siblings = self.get(&format!("/process-groups/{parent}/process-groups"))?;
-        let sibling_xs =
-            array_items(&siblings["processGroups"]).filter_map(|group| group["position"]["x"].as_f64());
-        let rightmost_x = sibling_xs.fold(None, |max: Option<f64>, rightmost_x| {
-            Some(max.map_or(rightmost_x, |max| max.max(rightmost_x)))
-        });
+        let siblings = self.child_groups(parent)?;
+        let positions = siblings.iter().filter_map(|group| group.position.as_ref());
+        let x = match positions.map(|position| position.x).reduce(f64::max) {
+            Some(rightmost_x) => rightmost_x + GROUP_SPACING,
+            None => 0.0,
+        };
+
         let body = json!({
             "groupId": parent,
             "groupName": name,
-            "positionDTO": {"x": rightmost_x.map_or(0.0, |rightmost_x| rightmost_x + 440.0), "y": 0.0},
+            "positionDTO": {"x": x, "y": 0.0},
             "revisionDTO": {"version": 0},
             "flowSnapshot": snapshot,
         });
-        required_string(
-            &self.send("POST", &format!("/process-groups/{parent}/process-groups/import"), Some(&body))?["id"],
-        )
+        let group: Identified =
+            self.post(&format!("/process-groups/{parent}/process-groups/import"), &body)?;
+        Ok(group.id)
     }
 
     /// Replaces the contents of a group with a snapshot. Components that exist in both keep their state and
@@ -231,16 +228,23 @@ impl Api {
     /// # Errors
     /// As [`Api::get`]. The server rejects the removal of a queue that is not empty.
     pub fn replace_group(&self, group: &str, snapshot: &Value) -> Result<()> {
-        let body = json!({"processGroupRevision": self.revision(group)?, "versionedFlowSnapshot": snapshot});
-        self.run_async_request(
-            &format!("/process-groups/{group}/replace-requests"),
-            &body,
-            "/process-groups/replace-requests",
-        )
+        let path = format!("/process-groups/{group}");
+        let revision = self.revision(&path)?;
+        let body = json!({"processGroupRevision": revision, "versionedFlowSnapshot": snapshot});
+        self.run_async_request(&format!("{path}/replace-requests"), &body, "/process-groups/replace-requests")
     }
 
-    fn revision(&self, group: &str) -> Result<Value> {
-        Ok(self.get(&format!("/process-groups/{group}"))?["revision"].take())
+    /// Returns the current revision of the entity at a path.
+    fn revision(&self, path: &str) -> Result<Revision> {
+        let entity: Revisioned = self.get(path)?;
+        Ok(entity.revision)
+    }
+
+    /// Deletes the entity at a path, in its current revision.
+    fn delete(&self, path: &str) -> Result<()> {
+        let revision = self.revision(path)?;
+        self.send("DELETE", &format!("{path}?version={}", revision.version), None)?;
+        Ok(())
     }
 
     /// Deletes a group and its contents.
@@ -248,9 +252,7 @@ impl Api {
     /// # Errors
     /// As [`Api::get`]. The server rejects the request while a component runs or a queue is not empty.
     pub fn delete_group(&self, group: &str) -> Result<()> {
-        let revision = self.revision(group)?;
-        self.send("DELETE", &format!("/process-groups/{group}?version={}", revision["version"]), None)?;
-        Ok(())
+        self.delete(&format!("/process-groups/{group}"))
     }
 
     /// Starts or stops all processors of a group. After a stop, waits until no thread is active.
@@ -264,9 +266,10 @@ impl Api {
         if action == RunAction::Start {
             return Ok(());
         }
-        self.poll_until("processors are still at work", || {
+
+        self.wait_until("processors are still at work", || {
             let processors = self.processor_statuses(group)?;
-            Ok(processors.iter().all(|processor| processor.active_threads() == Some(0)).then_some(()))
+            Ok(processors.iter().all(|processor| processor.active_threads() == Some(0)))
         })
     }
 
@@ -276,8 +279,8 @@ impl Api {
     /// As [`Api::get`].
     pub fn set_run_status(&self, processor: &ProcessorEntity, state: &str) -> Result<()> {
         let id = &processor.id;
-        let processor_entity = self.get(&format!("/processors/{id}"))?;
-        let body = json!({"revision": processor_entity["revision"], "state": state});
+        let revision = self.revision(&format!("/processors/{id}"))?;
+        let body = json!({"revision": revision, "state": state});
         self.send("PUT", &format!("/processors/{id}/run-status"), Some(&body))?;
         Ok(())
     }
@@ -292,50 +295,51 @@ impl Api {
         let body = json!({"id": group, "state": state});
         self.send("PUT", &format!("/flow/process-groups/{group}/controller-services"), Some(&body))?;
 
-        self.poll_until("services are still changing", || {
-            let is_settled = |service: &ControllerServiceEntity| {
-                service.component.as_ref().is_some_and(|component| {
-                    component.state == state || (!component.state.ends_with("ING") && component.is_invalid())
-                })
-            };
-            Ok(self.service_statuses(group)?.iter().all(is_settled).then_some(()))
+        self.wait_until("services are still changing", || {
+            let services = self.service_statuses(group)?;
+            Ok(services.iter().all(|service| is_settled(service, state)))
         })
     }
 
     /// Returns the processors of a group and its descendants.
-    ///
-    /// # Errors
-    /// As [`Api::get`].
-    pub fn processors(&self, group: &str) -> Result<Vec<Value>> {
-        let response =
+    fn processors<T: DeserializeOwned>(&self, group: &str) -> Result<Vec<T>> {
+        let response: ProcessorsEntity<T> =
             self.get(&format!("/process-groups/{group}/processors?includeDescendantGroups=true"))?;
-        Ok(array_items(&response["processors"]).cloned().collect())
+        Ok(response.processors)
     }
 
     /// Returns the controller services of a group and its descendants.
+    fn services<T: DeserializeOwned>(&self, group: &str) -> Result<Vec<T>> {
+        let query = "includeAncestorGroups=false&includeDescendantGroups=true";
+        let response: ControllerServicesEntity<T> =
+            self.get(&format!("/flow/process-groups/{group}/controller-services?{query}"))?;
+        Ok(response.controller_services)
+    }
+
+    /// Returns the default values of the properties of all components in a group and its descendants.
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn services(&self, group: &str) -> Result<Vec<Value>> {
-        let query = "includeAncestorGroups=false&includeDescendantGroups=true";
-        let response = self.get(&format!("/flow/process-groups/{group}/controller-services?{query}"))?;
-        Ok(array_items(&response["controllerServices"]).cloned().collect())
+    pub fn property_defaults(&self, group: &str) -> Result<PropertyDefaults> {
+        let processors = self.processors(group)?;
+        let services = self.services(group)?;
+        Ok(PropertyDefaults::from_components(&processors, &services))
     }
 
     /// Returns the status of the processors of a group and its descendants.
     ///
     /// # Errors
-    /// As [`Api::get`], and if the response lacks a required field.
+    /// As [`Api::get`].
     pub fn processor_statuses(&self, group: &str) -> Result<Vec<ProcessorEntity>> {
-        parse_items(&format!("/process-groups/{group}/processors"), self.processors(group)?)
+        self.processors(group)
     }
 
     /// Returns the status of the controller services of a group and its descendants.
     ///
     /// # Errors
-    /// As [`Api::get`], and if the response lacks a required field.
+    /// As [`Api::get`].
     pub fn service_statuses(&self, group: &str) -> Result<Vec<ControllerServiceEntity>> {
-        parse_items(&format!("/flow/process-groups/{group}/controller-services"), self.services(group)?)
+        self.services(group)
     }
 
     /// Returns the queue status of the connections of a group and its descendants.
@@ -343,23 +347,9 @@ impl Api {
     /// # Errors
     /// As [`Api::get`].
     pub fn queues(&self, group: &str) -> Result<Vec<ConnectionStatusSnapshot>> {
-        fn collect_queues(status: &Value, queues: &mut Vec<Value>) {
-            let entries = |name: &str| array_items(&status[name]).cloned().collect::<Vec<_>>();
-            queues.extend(
-                entries("connectionStatusSnapshots")
-                    .into_iter()
-                    .map(|mut entry| entry["connectionStatusSnapshot"].take()),
-            );
-            for child in entries("processGroupStatusSnapshots") {
-                collect_queues(&child["processGroupStatusSnapshot"], queues);
-            }
-        }
-
-        let path = format!("/flow/process-groups/{group}/status?recursive=true");
-        let status = self.get(&path)?;
-        let mut queues = Vec::new();
-        collect_queues(&status["processGroupStatus"]["aggregateSnapshot"], &mut queues);
-        parse_items(&path, queues)
+        let status: ProcessGroupStatusEntity =
+            self.get(&format!("/flow/process-groups/{group}/status?recursive=true"))?;
+        Ok(status.process_group_status.aggregate_snapshot.into_queues())
     }
 
     /// Returns the recent bulletins of a group and its descendants, newest last. With `after`, returns only
@@ -367,23 +357,21 @@ impl Api {
     ///
     /// # Errors
     /// As [`Api::get`].
-    pub fn bulletins(&self, group: &str, after: Option<i64>) -> Result<Vec<Value>> {
-        let mut groups: BTreeSet<_> = self
-            .processors(group)?
-            .iter()
-            .filter_map(|processor| processor["component"]["parentGroupId"].as_str().map(str::to_owned))
-            .collect();
-        groups.insert(group.to_owned());
+    pub fn bulletins(&self, group: &str, after: Option<i64>) -> Result<Vec<Bulletin>> {
+        let processors = self.processor_statuses(group)?;
+        let mut groups: BTreeSet<_> = processors.iter().filter_map(ProcessorEntity::group_id).collect();
+        groups.insert(group);
+
+        let path = match after {
+            Some(id) => format!("/flow/bulletin-board?after={id}"),
+            None => "/flow/bulletin-board".to_owned(),
+        };
+        let BulletinBoardEntity { bulletin_board } = self.get(&path)?;
 
         // Filter here, because the server's group filter leaves out descendant groups.
-        let after_query = after.map_or(String::new(), |id| format!("?after={id}"));
-        let bulletin_board = self.get(&format!("/flow/bulletin-board{after_query}"))?;
-        let is_in_groups =
-            |entry: &&Value| entry["groupId"].as_str().is_some_and(|group| groups.contains(group));
-        Ok(array_items(&bulletin_board["bulletinBoard"]["bulletins"])
-            .filter(is_in_groups)
-            .map(|entry| entry["bulletin"].clone())
-            .collect())
+        let mut entities = bulletin_board.bulletins.unwrap_or_default();
+        entities.retain(|entity| entity.group_id.as_deref().is_some_and(|id| groups.contains(id)));
+        Ok(entities.into_iter().map(|entity| entity.bulletin.unwrap_or_default()).collect())
     }
 
     /// Returns the parameter context of this name, if there is one.
@@ -391,21 +379,15 @@ impl Api {
     /// # Errors
     /// As [`Api::get`].
     pub fn parameter_context(&self, name: &str) -> Result<Option<ParameterContext>> {
-        let response = self.get("/flow/parameter-contexts")?;
-        let mut matching_contexts = array_items(&response["parameterContexts"])
-            .filter(|context| context["component"]["name"] == name);
-        let Some(context) = matching_contexts.next() else { return Ok(None) };
-        let component = &context["component"];
-        let parameters = array_items(&component["parameters"]).map(|entry| entry["parameter"].clone());
-        let parameters =
-            parameters.filter_map(|parameter| Some((parameter["name"].as_str()?.to_owned(), parameter)));
-
-        Ok(Some(ParameterContext {
-            id: required_string(&context["id"])?,
-            description: component["description"].as_str().unwrap_or_default().to_owned(),
-            parameters: parameters.collect(),
-            bound_groups: array_items(&component["boundProcessGroups"]).cloned().collect(),
-        }))
+        let response: ParameterContextsEntity = self.get("/flow/parameter-contexts")?;
+        for context in response.parameter_contexts {
+            if let Some(component) = context.component
+                && component.name == name
+            {
+                return Ok(Some(ParameterContext::new(context.id, component)));
+            }
+        }
+        Ok(None)
     }
 
     /// Sets the given parameters and leaves the others unchanged. NiFi restarts the components that use them.
@@ -413,12 +395,14 @@ impl Api {
     /// # Errors
     /// As [`Api::get`].
     pub fn set_parameters(&self, context: &str, parameters: &[Value]) -> Result<()> {
-        let context_entity = self.get(&format!("/parameter-contexts/{context}"))?;
+        let entity: ParameterContextEntity = self.get(&format!("/parameter-contexts/{context}"))?;
+        let name = entity.component.map(|component| component.name);
+
         let parameters: Vec<_> = parameters.iter().map(|parameter| json!({"parameter": parameter})).collect();
         let body = json!({
             "id": context,
-            "revision": context_entity["revision"],
-            "component": {"id": context, "name": context_entity["component"]["name"], "parameters": parameters},
+            "revision": entity.revision,
+            "component": {"id": context, "name": name, "parameters": parameters},
         });
         let path = format!("/parameter-contexts/{context}/update-requests");
         self.run_async_request(&path, &body, &path)
@@ -429,10 +413,7 @@ impl Api {
     /// # Errors
     /// As [`Api::get`]. The server rejects the request while a group uses the context.
     pub fn delete_parameter_context(&self, context: &str) -> Result<()> {
-        let context_entity = self.get(&format!("/parameter-contexts/{context}"))?;
-        let version = &context_entity["revision"]["version"];
-        self.send("DELETE", &format!("/parameter-contexts/{context}?version={version}"), None)?;
-        Ok(())
+        self.delete(&format!("/parameter-contexts/{context}"))
     }
 
     /// Polls until `condition` returns true.
@@ -448,8 +429,12 @@ impl Api {
     }
 }
 
-fn required_string(value: &Value) -> Result<String> {
-    value.as_str().map(str::to_owned).ok_or_else(|| Error::Unexpected("an answer without text".into()))
+/// Whether a service has reached `state`, or never will because it is invalid.
+fn is_settled(service: &ControllerServiceEntity, state: &str) -> bool {
+    let Some(component) = &service.component else { return false };
+    // The states between the two settled ones are `ENABLING` and `DISABLING`.
+    let is_changing = component.state.ends_with("ING");
+    component.state == state || (!is_changing && component.is_invalid())
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::check::{array_items, visit_groups};
 use crate::merge::is_rendered;
+use crate::response::DescribedEntity;
 
 /// The default values of properties, by component class and property name.
 #[derive(Clone, Debug, Default)]
@@ -16,18 +17,14 @@ pub struct PropertyDefaults(BTreeMap<(String, String), Value>);
 
 impl PropertyDefaults {
     /// Collects the defaults from the descriptors of a server's processors and controller services.
-    pub fn from_components(processors: &[Value], services: &[Value]) -> Self {
+    pub(crate) fn from_components(processors: &[DescribedEntity], services: &[DescribedEntity]) -> Self {
         let mut defaults = BTreeMap::new();
         for entity in processors.iter().chain(services) {
-            let component = &entity["component"];
-            let class = component["type"].as_str().unwrap_or_default();
-            let descriptors =
-                component["config"]["descriptors"].as_object().or(component["descriptors"].as_object());
-            for (name, descriptor) in descriptors.into_iter().flatten() {
-                defaults.insert((class.to_owned(), name.clone()), descriptor["defaultValue"].clone());
+            let Some(component) = &entity.component else { continue };
+            for (name, descriptor) in component.descriptors() {
+                defaults.insert((component.class.clone(), name.clone()), descriptor.default_value.clone());
             }
         }
-
         Self(defaults)
     }
 
@@ -71,62 +68,86 @@ pub fn flatten_settings(snapshot: &Value, defaults: &PropertyDefaults) -> BTreeM
     let mut services = BTreeMap::new();
     visit_groups(&snapshot["flowContents"], "", &mut |_, group| {
         for service in array_items(&group["controllerServices"]) {
-            services.insert(service["identifier"].as_str(), service["name"].as_str().unwrap_or("?"));
+            services.insert(service["identifier"].as_str(), name_of(service));
         }
     });
 
     let mut settings = BTreeMap::new();
-    let root_name_len = snapshot["flowContents"]["name"].as_str().unwrap_or("?").len();
+    let root_name_len = name_of(&snapshot["flowContents"]).len();
     visit_groups(&snapshot["flowContents"], "", &mut |path, group| {
-        let prefix = path[root_name_len..].trim_start_matches('/');
-        let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+        let group_path = path[root_name_len..].trim_start_matches('/');
+        let prefix = if group_path.is_empty() { String::new() } else { format!("{group_path}/") };
 
-        // The root group's comment belongs to users, so it is not compared.
-        for field in
-            ["parameterContextName", "comments"].into_iter().take(if prefix.is_empty() { 1 } else { 2 })
-        {
-            settings.extend(
-                group[field].as_str().map(|text| (format!("{prefix}{GROUP_KEY}.{field}"), text.to_owned())),
-            );
-        }
-
-        let component_name = |component: &Value| component["name"].as_str().unwrap_or("?").to_owned();
+        let mut group_settings = own_settings(group, group_path.is_empty());
         for component in array_items(&group["processors"]).chain(array_items(&group["controllerServices"])) {
-            let component_path = format!("{prefix}{}", component_name(component));
-            let class = component["type"].as_str().unwrap_or_default();
-            settings.insert(format!("{component_path}.type"), class.to_owned());
-            for (component_name, value) in component["properties"].as_object().into_iter().flatten() {
-                if defaults.is_overridden(class, component_name, value) {
-                    let display_value = services
-                        .get(&value.as_str())
-                        .map_or_else(|| format_value(value), |service| (*service).to_owned());
-                    settings.insert(format!("{component_path}.{component_name}"), display_value);
-                }
-            }
-
-            settings.extend(
-                PROCESSOR_FIELDS
-                    .iter()
-                    .filter(|field| !component[**field].is_null())
-                    .map(|field| (format!("{component_path}.{field}"), format_value(&component[*field]))),
-            );
+            group_settings.extend(component_settings(component, defaults, &services));
+        }
+        for connection in array_items(&group["connections"]) {
+            group_settings.extend(connection_settings(connection));
         }
 
-        for queue in array_items(&group["connections"]) {
-            let origin = if is_rendered(queue) { "" } else { " (manual)" };
-            let connection_path = format!(
-                "{prefix}{} > {}{origin}",
-                component_name(&queue["source"]),
-                component_name(&queue["destination"])
-            );
-            settings.extend(
-                CONNECTION_FIELDS
-                    .iter()
-                    .map(|field| (format!("{connection_path}.{field}"), format_value(&queue[*field]))),
-            );
+        for (key, value) in group_settings {
+            settings.insert(format!("{prefix}{key}"), value);
         }
     });
     settings
+}
+
+/// Returns the settings of a group itself, without those of its contents.
+fn own_settings(group: &Value, is_root: bool) -> Vec<(String, String)> {
+    let mut settings = Vec::new();
+    if let Some(context) = group["parameterContextName"].as_str() {
+        settings.push((format!("{GROUP_KEY}.parameterContextName"), context.to_owned()));
+    }
+
+    // The root group's comment belongs to users, so it is not compared.
+    if !is_root && let Some(comments) = group["comments"].as_str() {
+        settings.push((format!("{GROUP_KEY}.comments"), comments.to_owned()));
+    }
+    settings
+}
+
+/// Returns the settings of a processor or controller service. `services` has the name for each service's identifier.
+fn component_settings(
+    component: &Value,
+    defaults: &PropertyDefaults,
+    services: &BTreeMap<Option<&str>, &str>,
+) -> Vec<(String, String)> {
+    let name = name_of(component);
+    let class = component["type"].as_str().unwrap_or_default();
+    let mut settings = vec![(format!("{name}.type"), class.to_owned())];
+
+    for (property, value) in component["properties"].as_object().into_iter().flatten() {
+        if defaults.is_overridden(class, property, value) {
+            let text = match services.get(&value.as_str()) {
+                Some(service_name) => (*service_name).to_owned(),
+                None => format_value(value),
+            };
+            settings.push((format!("{name}.{property}"), text));
+        }
+    }
+
+    for field in PROCESSOR_FIELDS {
+        if !component[field].is_null() {
+            settings.push((format!("{name}.{field}"), format_value(&component[field])));
+        }
+    }
+    settings
+}
+
+fn connection_settings(connection: &Value) -> impl Iterator<Item = (String, String)> {
+    let source = name_of(&connection["source"]);
+    let destination = name_of(&connection["destination"]);
+    let origin = if is_rendered(connection) { "" } else { " (manual)" };
+
+    let name = format!("{source} > {destination}{origin}");
+    CONNECTION_FIELDS
+        .into_iter()
+        .map(move |field| (format!("{name}.{field}"), format_value(&connection[field])))
+}
+
+fn name_of(component: &Value) -> &str {
+    component["name"].as_str().unwrap_or("?")
 }
 
 fn format_value(value: &Value) -> String {
@@ -160,7 +181,8 @@ mod tests {
 
         let live_processors =
             json!([{"component": {"type": "R", "config": {"descriptors": {"Size": {"defaultValue": "0"}}}}}]);
-        let defaults = PropertyDefaults::from_components(live_processors.as_array().unwrap(), &[]);
+        let live_processors: Vec<_> = serde_json::from_value(live_processors).unwrap();
+        let defaults = PropertyDefaults::from_components(&live_processors, &[]);
         let settings = flatten_settings(&flow("1", 0, json!({})), &defaults);
         assert_eq!(settings, flatten_settings(&flow("2", 9, json!({"Size": "0", "Other": null})), &defaults));
         assert_eq!(settings["Read.Writer"], "JSON");

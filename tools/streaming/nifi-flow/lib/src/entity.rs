@@ -1,10 +1,6 @@
 //! The status of components and connections, as the REST API returns it.
 
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
-
-use crate::{Error, Result};
 
 /// The status fields of a `ProcessorEntity`.
 #[derive(Clone, Debug, Deserialize)]
@@ -39,6 +35,11 @@ impl ProcessorEntity {
     /// Whether the processor is readable and in this state, such as `RUNNING`.
     pub fn has_state(&self, state: &str) -> bool {
         self.component.as_ref().is_some_and(|component| component.state == state)
+    }
+
+    /// Returns the ID of the processor's group; `None` if the user may not read the processor.
+    pub fn group_id(&self) -> Option<&str> {
+        self.component.as_ref()?.parent_group_id.as_deref()
     }
 
     /// Returns the number of active threads; `None` if the response has no status.
@@ -98,28 +99,47 @@ pub struct ConnectionStatusSnapshot {
     pub percent_use_bytes: Option<i64>,
 }
 
-pub(crate) fn parse_items<T: DeserializeOwned>(path: &str, items: Vec<Value>) -> Result<Vec<T>> {
-    serde_json::from_value(items.into())
-        .map_err(|error| Error::MalformedResponse(path.to_owned(), error.to_string()))
+/// A message of a component: a `BulletinDTO`. It has no fields if the user may not read its source.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Bulletin {
+    /// A number that is higher for later bulletins.
+    pub id: Option<i64>,
+    /// The log level, such as `WARNING` or `ERROR`.
+    pub level: Option<String>,
+    /// The name of the component that it is from.
+    pub source_name: Option<String>,
+    /// The text, which may have several lines.
+    pub message: Option<String>,
+    /// The time of day, as NiFi displays it.
+    pub timestamp: Option<String>,
+}
+
+impl Bulletin {
+    /// Whether its level is `ERROR`.
+    pub fn is_error(&self) -> bool {
+        self.level.as_deref() == Some("ERROR")
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::response::decode;
     use fault::{Fault, FaultKind};
     use serde_json::json;
 
     #[test]
     fn a_queue_without_a_count_is_an_error_rather_than_empty() {
         let queue = json!({"sourceName": "a", "destinationName": "b"});
-        let error = parse_items::<ConnectionStatusSnapshot>("/status", vec![queue]).unwrap_err();
+        let error = decode::<ConnectionStatusSnapshot>("GET", "/status", queue).unwrap_err();
         assert_eq!(error.to_string(), "unexpected response to GET /status: missing field `flowFilesQueued`");
         assert_eq!(error.kind(), FaultKind::Unavailable);
     }
 
     #[test]
     fn a_processor_that_the_user_may_not_read_is_accepted() {
-        let processors = parse_items::<ProcessorEntity>("/processors", vec![json!({"id": "p"})]).unwrap();
-        assert!(!processors[0].has_state("RUNNING"));
+        let processor = decode::<ProcessorEntity>("GET", "/processors", json!({"id": "p"})).unwrap();
+        assert!(!processor.has_state("RUNNING"));
     }
 }

@@ -19,8 +19,8 @@ pub enum Error {
     /// The response has unexpected content, such as invalid JSON or an unsupported version.
     #[error("{0}")]
     Unexpected(String),
-    /// The response for this path lacks a required field, or has one of another type.
-    #[error("unexpected response to GET {0}: {1}")]
+    /// The response to this request, such as `GET /flow/about`, lacks a required field, or has one of another type.
+    #[error("unexpected response to {0}: {1}")]
     MalformedResponse(String, String),
     /// The server rejected the change. A retry would not help.
     #[error("{0}")]

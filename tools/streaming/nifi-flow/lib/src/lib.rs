@@ -39,14 +39,16 @@ mod escape;
 mod flow;
 mod identifier;
 mod merge;
+mod parameter_context;
+mod response;
 
-pub use api::{Api, ParameterContext, RunAction};
+pub use api::{Api, RunAction};
 #[doc(hidden)]
 pub use catalogue::fuzz;
 pub use catalogue::{Catalogue, Extension, Property};
 pub use check::{Violation, check};
 pub use compare::{GROUP_KEY, PropertyDefaults, flatten_settings};
-pub use entity::{Component, ConnectionStatusSnapshot, ControllerServiceEntity, ProcessorEntity};
+pub use entity::{Bulletin, Component, ConnectionStatusSnapshot, ControllerServiceEntity, ProcessorEntity};
 pub use error::{Error, Result};
 pub use escape::{escape_regex, is_literal};
 pub use flow::{
@@ -54,3 +56,4 @@ pub use flow::{
 };
 pub use identifier::uuid;
 pub use merge::{KeepsProperty, added_components, merge, rendered_part};
+pub use parameter_context::ParameterContext;
