@@ -16,6 +16,12 @@ const INDEXES_PER_REQUEST: usize = 15;
 
 pub(crate) struct Cluster(pub(crate) ApiClient);
 
+/// The response of `GET /`.
+#[derive(Deserialize)]
+struct ClusterInfo {
+    cluster_uuid: Option<String>,
+}
+
 /// An ILM policy, with what the server reports about it.
 #[derive(Deserialize)]
 pub(crate) struct StoredPolicy {
@@ -54,6 +60,36 @@ pub(crate) struct BackingIndex {
     pub(crate) managed_by: Option<String>,
 }
 
+#[derive(Deserialize)]
+struct SettingsEntry {
+    settings: Settings,
+}
+
+#[derive(Deserialize)]
+struct Settings {
+    #[serde(default)]
+    index: IndexSettings,
+}
+
+/// The settings of an index that the document decides. A hosted service may hide them.
+#[derive(Default, Deserialize)]
+pub(crate) struct IndexSettings {
+    pub(crate) number_of_replicas: Option<String>,
+    pub(crate) number_of_shards: Option<String>,
+    lifecycle: Option<LifecycleSettings>,
+}
+
+#[derive(Deserialize)]
+struct LifecycleSettings {
+    name: Option<String>,
+}
+
+impl IndexSettings {
+    pub(crate) fn ilm_policy(&self) -> Option<&str> {
+        self.lifecycle.as_ref()?.name.as_deref()
+    }
+}
+
 /// The ISM state of an index.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct ManagedIndex {
@@ -75,27 +111,38 @@ impl Cluster {
     pub(crate) fn get(&self, path: &str) -> Result<Option<Value>> {
         let Some(response) = self.get_raw(path)? else { return Ok(None) };
         let (api, name) = path.rsplit_once('/').unwrap_or(("", path));
-        if api == "_ilm/policy" {
-            return Ok(Some(json!({"policy": self.field::<StoredPolicy>(path, &response, name)?.policy})));
+        match api {
+            "_ilm/policy" => {
+                let stored: StoredPolicy = self.field(path, &response, name)?;
+                Ok(Some(json!({"policy": stored.policy})))
+            }
+            "_index_template" => self.parse_template(path, &response, "index_template"),
+            "_component_template" => self.parse_template(path, &response, "component_template"),
+            _ => self.parse_ism_policy(path, &response).map(Some),
         }
+    }
 
-        if let Some(kind) = api.strip_prefix('_').filter(|kind| kind.ends_with("_template")) {
-            let Some(entry) = self.field::<Vec<_>>(path, &response, &format!("{kind}s"))?.pop() else {
-                return Ok(None);
-            };
-            let mut template: Map<_, _> = self.field(path, &entry, kind)?;
-            template
-                .retain(|name, _| !name.starts_with("created_date") && !name.starts_with("modified_date"));
-            return Ok(Some(template.into()));
-        }
+    /// Extracts a template from a response of the form `{"KINDs": [{"KIND": TEMPLATE}]}`.
+    fn parse_template(&self, path: &str, response: &Value, kind: &str) -> Result<Option<Value>> {
+        let mut entries: Vec<Value> = self.field(path, response, &format!("{kind}s"))?;
+        let Some(entry) = entries.pop() else { return Ok(None) };
 
-        let mut policy: Map<_, _> = self.field(path, &response, "policy")?;
-        policy.retain(|name, _| !matches!(&**name, "policy_id" | "last_updated_time" | "schema_version"));
-        let templates = policy.get_mut("ism_template").and_then(Value::as_array_mut).into_iter().flatten();
-        for template in templates.filter_map(Value::as_object_mut) {
-            template.shift_remove("last_updated_time");
+        let mut template: Map<_, _> = self.field(path, &entry, kind)?;
+        template.retain(|name, _| !name.starts_with("created_date") && !name.starts_with("modified_date"));
+        Ok(Some(template.into()))
+    }
+
+    fn parse_ism_policy(&self, path: &str, response: &Value) -> Result<Value> {
+        let mut policy: Map<_, _> = self.field(path, response, "policy")?;
+        policy
+            .retain(|name, _| !matches!(name.as_str(), "policy_id" | "last_updated_time" | "schema_version"));
+
+        if let Some(Value::Array(templates)) = policy.get_mut("ism_template") {
+            for template in templates.iter_mut().filter_map(Value::as_object_mut) {
+                template.shift_remove("last_updated_time");
+            }
         }
-        Ok(Some(json!({"policy": policy})))
+        Ok(json!({"policy": policy}))
     }
 
     /// Deserializes a required field of the response from a path.
@@ -107,7 +154,8 @@ impl Cluster {
 
     /// Like [`Cluster::get_optional`], but returns one required field of the response.
     pub(crate) fn get_field<T: DeserializeOwned>(&self, path: &str, field: &str) -> Result<Option<T>> {
-        self.get_optional(path)?.map(|response| self.field(path, &response, field)).transpose()
+        let Some(response) = self.get_optional(path)? else { return Ok(None) };
+        self.field(path, &response, field).map(Some)
     }
 
     fn get_raw(&self, path: &str) -> Result<Option<Value>> {
@@ -128,9 +176,9 @@ impl Cluster {
         if path.starts_with(ISM_POLICY_PATH)
             && let Some(policy) = self.get_raw(path)?
         {
-            let [number, term] =
-                ["_seq_no", "_primary_term"].map(|name| self.field::<i64>(path, &policy, name));
-            query = format!("?if_seq_no={}&if_primary_term={}", number?, term?);
+            let sequence_number: i64 = self.field(path, &policy, "_seq_no")?;
+            let primary_term: i64 = self.field(path, &policy, "_primary_term")?;
+            query = format!("?if_seq_no={sequence_number}&if_primary_term={primary_term}");
         }
         self.0.put(&format!("/{path}{query}"), object)
     }
@@ -146,17 +194,38 @@ impl Cluster {
 
     /// The cluster's UUID; none if the login lacks the privilege `monitor`, or a proxy hides it.
     pub(crate) fn uuid(&self) -> Result<Option<String>> {
-        match self.get_optional::<Value>("/") {
-            Ok(info) => Ok(info
-                .and_then(|info| Some(info["cluster_uuid"].as_str()?.to_owned()))
-                .filter(|uuid| uuid != "_na_")),
-            Err(error) if has_status(&error, 403) => Ok(None),
-            Err(error) => Err(error),
-        }
+        let info: Option<ClusterInfo> = match self.get_optional("/") {
+            Err(error) if has_status(&error, 403) => None,
+            response => response?,
+        };
+
+        // A node that has not joined a cluster reports `_na_`.
+        Ok(info.and_then(|info| info.cluster_uuid).filter(|uuid| uuid != "_na_"))
     }
 
     pub(crate) fn data_streams(&self) -> Result<Vec<DataStream>> {
         Ok(self.get_field("/_data_stream/*", "data_streams")?.unwrap_or_default())
+    }
+
+    /// Reads the settings of the indexes of a data stream, oldest first; `None` if it does not exist.
+    pub(crate) fn index_settings<'a>(
+        &self,
+        stream: &'a DataStream,
+    ) -> Result<Option<Vec<(&'a str, IndexSettings)>>> {
+        let path = format!("/{}/_settings", percent_encode(&stream.name, ""));
+        let Some(response) = self.get_optional::<Value>(&path)? else { return Ok(None) };
+
+        let mut settings = Vec::new();
+        for (position, index) in stream.indices.iter().enumerate() {
+            let name = index.index_name.as_str();
+            // An older index may have been deleted since it was listed.
+            let is_write_index = position + 1 == stream.indices.len();
+            if is_write_index || response.get(name).is_some() {
+                let entry: SettingsEntry = self.field(&path, &response, name)?;
+                settings.push((name, entry.settings.index));
+            }
+        }
+        Ok(Some(settings))
     }
 
     /// Reads the ISM state of all indexes of a data stream, by index name.
@@ -187,12 +256,19 @@ impl Cluster {
             for names in names.chunks(INDEXES_PER_REQUEST) {
                 let path = format!("/_plugins/_ism/change_policy/{}", index_list(names));
                 let request = Request::post_json(&self.0.url_of(&path), json!({"policy_id": id}).to_string());
-                let failed: Vec<FailedIndex> =
-                    self.field(&path, &self.0.query(&request)?, "failed_indices")?;
-                failures.extend(failed.iter().filter_map(|FailedIndex { index_name, reason }| {
-                    indexes.get(index_name)?.outdated_copy(policy)?;
-                    Some(format!("{index_name}: {}", reason.as_deref().unwrap_or("no reason given")))
-                }));
+                let response: Value = self.0.query(&request)?;
+                let failed: Vec<FailedIndex> = self.field(&path, &response, "failed_indices")?;
+
+                for FailedIndex { index_name, reason } in failed {
+                    let outdated_copy =
+                        indexes.get(&index_name).and_then(|index| index.outdated_copy(policy));
+                    if outdated_copy.is_some() {
+                        failures.push(format!(
+                            "{index_name}: {}",
+                            reason.as_deref().unwrap_or("no reason given")
+                        ));
+                    }
+                }
             }
         }
 

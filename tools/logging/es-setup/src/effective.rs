@@ -9,7 +9,7 @@ use records::{Finding, Rule, Severity, Status};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, DataStream, StoredPolicy, has_status};
+use crate::cluster::{Cluster, DataStream, IndexSettings, StoredPolicy, has_status};
 use crate::document::{Document, Stream, matches};
 use crate::merge::{array_items, field_names, flatten_fields, owner, uses_common_component};
 use crate::objects::{self, ID_PREFIX, ILM_POLICY_PATH, INDEX_TEMPLATE_PATH, ISM_POLICY_PATH, ServerKind};
@@ -133,6 +133,7 @@ impl Inspection<'_> {
             if self.is_in_document(&claim.id) {
                 continue;
             }
+
             if let Some(stream) = claim.id.strip_prefix(ID_PREFIX)
                 && uses_common_component(template)
             {
@@ -165,11 +166,11 @@ impl Inspection<'_> {
             );
         }
 
-        let has_higher_priority = |name: &str| {
-            document.stream_for(name).is_some_and(|(_, stream)| claim.priority > stream.priority.into())
-        };
+        // The data streams that this template wins are not the document's to inspect.
         self.data_streams.retain(|data_stream| {
-            !(claim.covers(&data_stream.name) && has_higher_priority(&data_stream.name))
+            let Some((_, stream)) = document.stream_for(&data_stream.name) else { return true };
+            let is_overridden = claim.covers(&data_stream.name) && claim.priority > stream.priority.into();
+            !is_overridden
         });
     }
 
@@ -216,9 +217,11 @@ impl Inspection<'_> {
         }
 
         let mode: Option<String> = self.cluster.get_field("/_ilm/status", "operation_mode")?;
-        if let Some(mode) = mode.filter(|mode| mode != "RUNNING") {
-            self.findings
-                .push(ILM_RUNNING.pass_if("_ilm/status", false).with_current(mode).with_expected("RUNNING"));
+        if let Some(mode) = mode
+            && mode != "RUNNING"
+        {
+            let finding = ILM_RUNNING.pass_if("_ilm/status", false);
+            self.findings.push(finding.with_current(mode).with_expected("RUNNING"));
         }
         Ok(())
     }
@@ -226,13 +229,19 @@ impl Inspection<'_> {
     fn check_ism(&mut self) -> Result<()> {
         let policies: Option<Vec<PolicyItem>> =
             self.cluster.get_field("/_plugins/_ism/policies?size=10000", "policies")?;
-        // A policy of es-setup has the patterns and the priority of its template, which is checked already.
-        let foreign_policies = policies.into_iter().flatten().filter(|item| !item.id.starts_with(ID_PREFIX));
-        let claims = foreign_policies.flat_map(|item| {
-            let claims = item.policy.ism_template.into_iter().flatten();
-            claims.map(move |claim| PatternClaim { id: item.id.clone(), ..claim })
-        });
-        self.check_priorities(ISM_POLICY_PATH, &claims.collect::<Vec<_>>());
+
+        let mut claims = Vec::new();
+        for item in policies.into_iter().flatten() {
+            // A policy of es-setup has the patterns and the priority of its template, which is checked already.
+            if item.id.starts_with(ID_PREFIX) {
+                continue;
+            }
+            for claim in item.policy.ism_template.into_iter().flatten() {
+                claims.push(PatternClaim { id: item.id.clone(), ..claim });
+            }
+        }
+
+        self.check_priorities(ISM_POLICY_PATH, &claims);
         Ok(())
     }
 
@@ -317,13 +326,8 @@ impl Inspection<'_> {
                  policy, wait for the next run of ISM instead"
             );
 
-            self.report(
-                finding.with_expected(format!(
-                    "policy {id} ({})",
-                    describe_retention(&desired_policy["policy"])
-                )),
-                fix,
-            );
+            let expected = format!("policy {id} ({})", describe_retention(&desired_policy["policy"]));
+            self.report(finding.with_expected(expected), fix);
         }
 
         Ok(())
@@ -331,45 +335,25 @@ impl Inspection<'_> {
 
     fn check_settings(&mut self, data_stream: &DataStream, id: &str, stream: &Stream) -> Result<()> {
         let target = &data_stream.name;
-        let path = format!("/{}/_settings", percent_encode(target, ""));
-        let Some(response) = self.cluster.get_optional::<Value>(&path)? else { return Ok(()) };
-
-        // An older index may have been deleted since it was listed.
-        if let Some(write_index) = data_stream.indices.last() {
-            self.cluster.field::<Value>(&path, &response, &write_index.index_name)?;
-        }
-
-        let describe_differing_indexes = |pointer: &str, desired: &str, skipped: usize| {
-            let indexes = data_stream.indices.iter().skip(skipped).filter_map(|index| {
-                let setting_value = response.get(&index.index_name)?["settings"]["index"].pointer(pointer);
-                let setting_value = setting_value.and_then(Value::as_str).unwrap_or("none");
-                if setting_value == desired {
-                    None
-                } else {
-                    Some(format!("{}: {setting_value}", index.index_name))
-                }
-            });
-            let indexes: Vec<_> = indexes.collect();
-            if indexes.is_empty() { None } else { Some(summarize(&indexes)) }
-        };
-
-        let update_request = |setting: &str, setting_value: &str| {
-            format!("PUT /{target}/_settings {{\"index.{setting}\":\"{setting_value}\"}}")
-        };
+        let Some(indexes) = self.cluster.index_settings(data_stream)? else { return Ok(()) };
 
         let replicas = stream.replicas.to_string();
-        if let Some(current) = describe_differing_indexes("/number_of_replicas", &replicas, 0) {
+        if let Some(current) =
+            describe_deviations(&indexes, &replicas, |index| index.number_of_replicas.as_deref())
+        {
             let finding = INDEX_SETTINGS_RULE
                 .pass_if(target, false)
                 .with_current(current)
                 .with_expected(format!("{replicas} replicas"));
-            self.report(finding, update_request("number_of_replicas", &replicas));
+            self.report(finding, update_request(target, "number_of_replicas", &replicas));
         }
 
         // The shards of an index are fixed, so only the write index counts.
         let shards = stream.shards.to_string();
-        let older_indexes = data_stream.indices.len().saturating_sub(1);
-        if let Some(current) = describe_differing_indexes("/number_of_shards", &shards, older_indexes) {
+        let write_index = &indexes[indexes.len().saturating_sub(1)..];
+        if let Some(current) =
+            describe_deviations(write_index, &shards, |index| index.number_of_shards.as_deref())
+        {
             let finding = INDEX_SETTINGS_RULE
                 .pass_if(target, false)
                 .with_current(current)
@@ -377,27 +361,33 @@ impl Inspection<'_> {
             self.report(finding, format!("POST /{target}/_rollover"));
         }
 
-        if self.kind == ServerKind::Opensearch {
-            return Ok(());
+        if self.kind == ServerKind::Elasticsearch {
+            self.check_ilm_policies(data_stream, id, &indexes);
+        }
+        Ok(())
+    }
+
+    /// Reports the indexes that the ILM policy `id` does not manage.
+    fn check_ilm_policies(&mut self, data_stream: &DataStream, id: &str, indexes: &[(&str, IndexSettings)]) {
+        let target = &data_stream.name;
+        let finding = INDEX_POLICY_RULE.pass_if(target, false).with_expected(format!("policy {id}"));
+        if let Some(current) = describe_deviations(indexes, id, IndexSettings::ilm_policy) {
+            let update = update_request(target, "lifecycle.name", id);
+            self.report(finding.with_current(current), format!("POST /{target}/_ilm/remove, then {update}"));
+            return;
         }
 
         let index_bypassing_ilm = data_stream
             .indices
             .iter()
             .find(|index| index.managed_by.as_deref() == Some("Data stream lifecycle"));
-        let policy = INDEX_POLICY_RULE.pass_if(target, false).with_expected(format!("policy {id}"));
-        if let Some(current) = describe_differing_indexes("/lifecycle/name", id, 0) {
-            let fix = format!("POST /{target}/_ilm/remove, then {}", update_request("lifecycle.name", id));
-            self.report(policy.with_current(current), fix);
-        } else if let Some(index) = index_bypassing_ilm {
-            let current_lifecycle = format!("{}: the data stream lifecycle", index.index_name);
+        if let Some(index) = index_bypassing_ilm {
+            let current = format!("{}: the data stream lifecycle", index.index_name);
             self.report(
-                policy.with_current(current_lifecycle),
-                update_request("lifecycle.prefer_ilm", "true"),
+                finding.with_current(current),
+                update_request(target, "lifecycle.prefer_ilm", "true"),
             );
         }
-
-        Ok(())
     }
 
     /// Compares the field types of the write index.
@@ -406,19 +396,17 @@ impl Inspection<'_> {
         let path = format!("/{}/_mapping", percent_encode(index, ""));
         let Some(response) = self.cluster.get_field(&path, index)? else { return Ok(()) };
         let mappings = &self.cluster.field(&path, &response, "mappings")?;
+
         let live_fields = flatten_fields(mappings);
         let desired_fields = objects::index_fields(stream, self.kind);
-        let type_of = |field: Option<&Value>| {
-            field.and_then(|field| field["type"].as_str()).unwrap_or("object").to_owned()
-        };
         let changed_fields = desired_fields
             .iter()
-            .filter(|(name, field)| type_of(live_fields.get(*name)) != type_of(Some(field)));
-
+            .filter(|(name, field)| field_type(live_fields.get(*name)) != field_type(Some(field)));
         let omitted_fields = field_names(mappings)
             .unwrap_or_default()
             .into_iter()
             .filter(|name| !desired_fields.contains_key(*name));
+
         let names: Vec<_> = changed_fields.map(|(name, _)| name.as_str()).chain(omitted_fields).collect();
         if !names.is_empty() {
             let finding = INDEX_MAPPING_RULE.pass_if(&data_stream.name, false);
@@ -428,6 +416,33 @@ impl Inspection<'_> {
 
         Ok(())
     }
+}
+
+/// Lists the indexes in which a setting is not `desired`, with their values; `None` if there are none.
+fn describe_deviations(
+    indexes: &[(&str, IndexSettings)],
+    desired: &str,
+    setting: fn(&IndexSettings) -> Option<&str>,
+) -> Option<String> {
+    let mut deviations = Vec::new();
+    for (name, settings) in indexes {
+        let value = setting(settings).unwrap_or("none");
+        if value != desired {
+            deviations.push(format!("{name}: {value}"));
+        }
+    }
+
+    if deviations.is_empty() { None } else { Some(summarize(&deviations)) }
+}
+
+/// Returns the request by which a user changes a setting of all indexes of a data stream.
+fn update_request(data_stream: &str, setting: &str, value: &str) -> String {
+    format!("PUT /{data_stream}/_settings {{\"index.{setting}\":\"{value}\"}}")
+}
+
+/// Returns the type in the mapping of a field. A mapping omits the type `object`.
+fn field_type(field: Option<&Value>) -> &str {
+    field.and_then(|field| field["type"].as_str()).unwrap_or("object")
 }
 
 /// Describes when an ISM policy deletes an index.
