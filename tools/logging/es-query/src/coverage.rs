@@ -20,7 +20,32 @@ struct Shards {
     successful: u64,
     failed: u64,
     #[serde(default)]
-    failures: Vec<serde_json::Value>,
+    failures: Vec<ShardFailure>,
+}
+
+#[derive(Debug, Deserialize)]
+struct ShardFailure {
+    /// Absent or null if the failure belongs to no index, like that of an expired scroll.
+    index: Option<String>,
+    reason: Option<Cause>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Cause {
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    reason: Option<String>,
+}
+
+impl ShardFailure {
+    /// Returns the index, the type and the reason, as far as they are known, each after a colon.
+    fn details(&self) -> String {
+        let mut details = vec![&self.index];
+        if let Some(cause) = &self.reason {
+            details.extend([&cause.kind, &cause.reason]);
+        }
+        details.into_iter().flatten().map(|detail| format!(": {detail}")).collect()
+    }
 }
 
 /// The remote clusters of a cross-cluster search.
@@ -40,9 +65,7 @@ impl Coverage {
         let missing_clusters = self.clusters.skipped + self.clusters.partial + self.clusters.failed;
 
         if missing_shards > 0 {
-            let parts = ["/index", "/reason/type", "/reason/reason"]
-                .map(|part| failures.first()?.pointer(part)?.as_str());
-            let cause: String = parts.into_iter().flatten().map(|part| format!(": {part}")).collect();
+            let cause = failures.first().map_or_default(ShardFailure::details);
             Some(format!("{missing_shards} of {total} shards did not respond{cause}"))
         } else if missing_clusters > 0 {
             Some(format!("{missing_clusters} remote clusters did not respond in full"))
