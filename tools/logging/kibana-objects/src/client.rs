@@ -7,7 +7,8 @@ use cli::{Error, Result};
 use http_options::{ApiClient, Request, percent_encode};
 use serde_json::{Value, json};
 
-use crate::object::{array_items, from_wire, str_field, to_wire};
+use crate::object::{from_wire, str_field, to_wire};
+use crate::response::{ExportFailure, ImportReport, Status};
 
 const MAX_EXPORT_BYTES: u64 = 256 << 20;
 /// A server can import the exports of older versions, but not those of newer ones.
@@ -24,28 +25,30 @@ pub(crate) struct Client {
 
 impl Client {
     fn request(&self, method: &str, path: &str) -> Request {
-        let space = self.space.as_ref().map(|space| format!("/s/{}", percent_encode(space, "")));
-        let url = self.api.url_of(&format!("{}/api/{path}", space.unwrap_or_default()));
+        let space_prefix = match &self.space {
+            Some(space) => format!("/s/{}", percent_encode(space, "")),
+            None => String::new(),
+        };
+        let url = self.api.url_of(&format!("{space_prefix}/api/{path}"));
+
         // Each server requires its own XSRF header, and ignores the other one.
         Request::new(method, &url).header("kbn-xsrf", "true").header("osd-xsrf", "true")
     }
 
     /// Fails if the objects were exported from a version newer than the server's. Call it before any import.
     pub(crate) fn check_version(&self, objects: &[Value]) -> Result<()> {
-        let parse_version = |version: &str| {
-            version.split('.').map_while(|component| component.parse::<u32>().ok()).collect::<Vec<_>>()
-        };
         let export_version = objects
             .iter()
             .map(|object| str_field(object, "coreMigrationVersion"))
-            .max_by_key(|version| parse_version(version));
-        let Some(export_version) = export_version.filter(|version| !version.is_empty()) else {
+            .max_by_key(|version| parse_version(version))
+            .unwrap_or_default();
+        if export_version.is_empty() {
             return Ok(());
-        };
+        }
 
-        let status: Value = self.api.query(&self.request("GET", "status"))?;
-        let server_version = str_field(&status["version"], "number");
-        if parse_version(export_version) <= parse_version(server_version) || server_version.is_empty() {
+        let status: Status = self.api.query(&self.request("GET", "status"))?;
+        let server_version = status.version().unwrap_or_default();
+        if server_version.is_empty() || parse_version(export_version) <= parse_version(server_version) {
             return Ok(());
         }
 
@@ -63,25 +66,27 @@ impl Client {
             if response.status() != 400 {
                 return response.error_for_status()?.text(MAX_EXPORT_BYTES).map(Some);
             }
-            let body: Value = response.json(MAX_EXPORT_BYTES)?;
-            let is_missing = array_items(&body["attributes"]["objects"])
-                .any(|object| object["error"]["statusCode"] == 404);
-            let export_text = str_field(&body, "message").to_owned();
-            if is_missing {
-                Ok(None)
-            } else {
-                Err(http_client::Error::Status { status: 400, retry_after: None, text: export_text })
-            }
-        })?;
 
+            let failure: ExportFailure = response.json(MAX_EXPORT_BYTES)?;
+            if failure.has_missing_object() {
+                return Ok(None);
+            }
+            let text = failure.message.unwrap_or_default();
+            Err(http_client::Error::Status { status: 400, retry_after: None, text })
+        })?;
         let Some(export_text) = export_text else { return Ok(None) };
-        let lines =
-            export_text.lines().filter(|line| !line.trim().is_empty()).map(serde_json::from_str::<Value>);
-        let objects = lines.map(|line| match line {
-            Ok(object) if object.is_object() => Ok(object),
-            _ => Err(Error::invalid(format!("asking {}", request.url()), "the answer is not an export")),
-        });
-        objects.collect::<Result<_>>().map(Some)
+
+        let mut objects = Vec::new();
+        for line in export_text.lines().filter(|line| !line.trim().is_empty()) {
+            let Ok(object) = serde_json::from_str(line) else {
+                return Err(Error::invalid(
+                    format!("asking {}", request.url()),
+                    "the answer is not an export",
+                ));
+            };
+            objects.push(Value::Object(object));
+        }
+        Ok(Some(objects))
     }
 
     pub(crate) fn list_objects(&self, kind: &str) -> Result<Vec<Value>> {
@@ -93,13 +98,14 @@ impl Client {
     }
 
     /// Imports objects, overwriting existing ones, and returns the server's report.
-    pub(crate) fn import(&self, objects: &[&Value]) -> Result<Value> {
+    pub(crate) fn import(&self, objects: &[&Value]) -> Result<ImportReport> {
         let lines: String = objects.iter().map(|object| format!("{}\n", to_wire(object))).collect();
         let boundary = files::sha256_hex(lines.as_bytes());
         let body = format!(
             "--{boundary}\r\ncontent-disposition: form-data; name=\"file\"; filename=\"objects.ndjson\"\r\n\
              content-type: application/ndjson\r\n\r\n{lines}\r\n--{boundary}--\r\n"
         );
+
         let request = self
             .request("POST", "saved_objects/_import?overwrite=true")
             .header("content-type", &format!("multipart/form-data; boundary={boundary}"));
@@ -109,7 +115,8 @@ impl Client {
     pub(crate) fn find_object(&self, name: &str) -> Result<Option<Value>> {
         let (kind, id) = name.split_once('/').unwrap_or_default();
         let query = json!({"objects": [{"type": kind, "id": id}], "excludeExportDetails": true});
-        Ok(self.export(&query)?.and_then(|mut objects| objects.pop()).map(from_wire))
+        let mut objects = self.export(&query)?.unwrap_or_default();
+        Ok(objects.pop().map(from_wire))
     }
 
     pub(crate) fn delete(&self, name: &str) -> Result<()> {
@@ -119,6 +126,11 @@ impl Client {
             _ => response.error_for_status().map(drop),
         })
     }
+}
+
+/// Returns the leading numbers of a version, for comparison.
+fn parse_version(version: &str) -> Vec<u32> {
+    version.split('.').map_while(|component| component.parse().ok()).collect()
 }
 
 fn add_version_hint(error: Error) -> Error {

@@ -2,20 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use cli::{Answer, Out, Result};
+use cli::{Answer, Context, Out, Result};
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::object::{
-    DASHBOARD_TYPE, VIEW_TYPE, array_items, from_wire, name, references, str_field, to_wire,
-};
+use crate::object::{DASHBOARD_TYPE, VIEW_TYPE, from_wire, name, references, str_field, to_wire};
+use crate::response::{ExportSummary, ObjectId};
 
 /// Prints the dashboards with these titles (all if `titles` is empty), and every object that they refer to.
 pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
     let query = json!({"type": [DASHBOARD_TYPE], "includeReferencesDeep": true});
     let mut objects = client.export(&query)?.unwrap_or_default();
-    let summary =
-        objects.iter().position(|object| object["exportedCount"].is_number()).map(|n| objects.remove(n));
+    let summary = take_summary(&mut objects).unavailable("reading the summary of the export")?;
     let mut objects: Vec<_> = objects.into_iter().map(from_wire).collect();
     objects.sort_by_key(name);
 
@@ -26,9 +24,7 @@ pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
     }
 
     let selected_names = reachable_names(&objects, titles);
-    for missing_name in
-        summary.iter().flat_map(|summary| array_items(&summary["missingReferences"])).map(name)
-    {
+    for missing_name in summary.missing_references.iter().map(ObjectId::name) {
         let referrer = objects.iter().find(|object| {
             selected_names.contains(&name(object))
                 && references(object).any(|reference| reference == missing_name)
@@ -42,6 +38,14 @@ pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
         out.write(format!("{}\n", to_wire(&without_usage_data(object))).as_bytes())?;
     }
     Ok(Answer::from(unknown_titles.is_empty() && !selected_names.is_empty()))
+}
+
+/// Removes the summary line from an export, and returns it.
+fn take_summary(lines: &mut Vec<Value>) -> serde_json::Result<ExportSummary> {
+    match lines.iter().position(|line| line["exportedCount"].is_number()) {
+        Some(index) => serde_json::from_value(lines.remove(index)),
+        None => Ok(ExportSummary::default()),
+    }
 }
 
 fn is_dashboard_titled(object: &Value, title: &str) -> bool {
@@ -88,8 +92,9 @@ pub(crate) fn without_usage_data(object: &Value) -> Value {
         for field in entries.into_iter().filter_map(Value::as_object_mut) {
             field.shift_remove("count");
             // A scripted field or a custom label is a user's edit, and must be exported.
-            is_customized |= field.get("scripted") == Some(&Value::Bool(true))
-                || attribute == "fieldAttrs" && !field.is_empty();
+            let is_scripted = field.get("scripted") == Some(&Value::Bool(true));
+            let has_custom_attributes = attribute == "fieldAttrs" && !field.is_empty();
+            is_customized |= is_scripted || has_custom_attributes;
         }
 
         let attributes = &mut object["attributes"];

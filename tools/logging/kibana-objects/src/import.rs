@@ -12,13 +12,20 @@ use serde_json::Value;
 
 use crate::client::Client;
 use crate::compare::is_same;
-use crate::object::{array_items, name, references, str_field};
+use crate::object::{name, references, str_field};
+use crate::response::{ImportFailure, ImportReport, ObjectId};
 
 /// Live objects by name; `None` if one does not exist.
 pub(crate) type LiveObjects = BTreeMap<String, Option<Value>>;
 
 pub(crate) fn read_live_objects(client: &Client, objects: &[&Value]) -> Result<LiveObjects> {
-    objects.iter().map(|object| Ok((name(object), client.find_object(&name(object))?))).collect()
+    let mut live = LiveObjects::new();
+    for object in objects {
+        let name = name(object);
+        let live_object = client.find_object(&name)?;
+        live.insert(name, live_object);
+    }
+    Ok(live)
 }
 
 /// Refuses the new objects whose import would replace a copy, and all that refer to them.
@@ -29,25 +36,22 @@ pub(crate) fn refuse_copied(
 ) -> Result<Vec<RefusedChange>> {
     let new_objects: Vec<_> =
         objects.iter().filter(|object| live.get(&name(object)).is_none_or(Option::is_none)).collect();
+    let kinds: BTreeSet<_> = new_objects.iter().map(|object| str_field(object, "type")).collect();
+
     let mut refused_changes = Vec::new();
-    for kind in new_objects.iter().map(|object| str_field(object, "type")).collect::<BTreeSet<_>>() {
+    for kind in kinds {
         let existing_objects = client.list_objects(kind)?;
         for object in new_objects.iter().filter(|object| str_field(object, "type") == kind) {
-            let origin = object["originId"].as_str().unwrap_or(str_field(object, "id"));
-            if let Some(copy) = existing_objects
-                .iter()
-                .find(|candidate| candidate["id"] == origin || candidate["originId"] == origin)
-            {
-                let title = str_field(&copy["attributes"], "title");
-                refused_changes.push(RefusedChange {
-                    name: name(object),
-                    reason: format!(
-                        "an import would replace {} ({title}), which has the same origin",
-                        name(copy)
-                    ),
-                    fix: Some("export that object and apply its export, or delete it".to_owned()),
-                });
-            }
+            let Some(copy) = find_same_origin(object, &existing_objects) else { continue };
+            let title = str_field(&copy["attributes"], "title");
+            refused_changes.push(RefusedChange {
+                name: name(object),
+                reason: format!(
+                    "an import would replace {} ({title}), which has the same origin",
+                    name(copy)
+                ),
+                fix: Some("export that object and apply its export, or delete it".to_owned()),
+            });
         }
     }
 
@@ -55,14 +59,22 @@ pub(crate) fn refuse_copied(
     Ok(refused_changes)
 }
 
+fn find_same_origin<'a>(object: &Value, candidates: &'a [Value]) -> Option<&'a Value> {
+    let origin = object["originId"].as_str().unwrap_or(str_field(object, "id"));
+    candidates.iter().find(|candidate| candidate["id"] == origin || candidate["originId"] == origin)
+}
+
+fn is_refused(refused: &[RefusedChange], name: &str) -> bool {
+    refused.iter().any(|change| change.name == name)
+}
+
 /// Adds the objects that refer to a refused one, directly or not.
 fn refuse_dependents(objects: &[&Value], refused: &mut Vec<RefusedChange>) {
     let mut next_index = 0;
     while let Some(refused_name) = refused.get(next_index).map(|rejection| rejection.name.clone()) {
-        for object in
-            objects.iter().filter(|object| references(object).any(|reference| reference == refused_name))
-        {
-            if refused.iter().all(|rejection| rejection.name != name(object)) {
+        for object in objects {
+            let is_dependent = references(object).any(|reference| reference == refused_name);
+            if is_dependent && !is_refused(refused, &name(object)) {
                 let reason = format!("it refers to {refused_name}, which is not written");
                 refused.push(RefusedChange { name: name(object), reason, fix: None });
             }
@@ -75,30 +87,35 @@ fn refuse_dependents(objects: &[&Value], refused: &mut Vec<RefusedChange>) {
 pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<RefusedChange>> {
     let objects_before = read_live_objects(client, objects)?;
     let mut refused_changes = refuse_copied(client, objects, &objects_before)?;
-    let is_refused = |refused_changes: &[RefusedChange], object: &Value| {
-        refused_changes.iter().any(|rejection| rejection.name == name(object))
-    };
     let objects: Vec<_> =
-        objects.iter().copied().filter(|object| !is_refused(&refused_changes, object)).collect();
+        objects.iter().copied().filter(|object| !is_refused(&refused_changes, &name(object))).collect();
     if objects.is_empty() {
         return Ok(refused_changes);
     }
 
     let report = client.import(&objects)?;
-    refused_changes.extend(array_items(&report["errors"]).map(parse_import_error));
+    refused_changes.extend(report.errors.iter().map(refusal_for));
     for reverted in revert_redirected(client, &report, &objects, &objects_before)? {
-        if refused_changes.iter().all(|rejection| rejection.name != reverted.name) {
+        if !is_refused(&refused_changes, &reverted.name) {
             refused_changes.push(reverted);
         }
     }
+    if report.success {
+        return Ok(refused_changes);
+    }
 
     // After an error the server may have written the other objects, or none at all.
-    for object in objects.iter().filter(|_| report["success"] != true) {
-        if !is_refused(&refused_changes, object)
-            && !client.find_object(&name(object))?.is_some_and(|live| is_same(&live, object))
-        {
+    for object in objects {
+        let name = name(object);
+        if is_refused(&refused_changes, &name) {
+            continue;
+        }
+
+        let live = client.find_object(&name)?;
+        let is_written = live.is_some_and(|live| is_same(&live, object));
+        if !is_written {
             let reason = "not written, since others are refused".to_owned();
-            refused_changes.push(RefusedChange { name: name(object), reason, fix: None });
+            refused_changes.push(RefusedChange { name, reason, fix: None });
         }
     }
     Ok(refused_changes)
@@ -108,25 +125,28 @@ pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<RefusedChan
 /// Reverts both, since the next run could not find these objects.
 fn revert_redirected(
     client: &Client,
-    report: &Value,
+    report: &ImportReport,
     objects: &[&Value],
     before: &LiveObjects,
 ) -> Result<Vec<RefusedChange>> {
     let mut refused_changes = Vec::new();
     let mut created_names = Vec::new();
-    for import_result in array_items(&report["successResults"])
-        .filter(|import_result| import_result["destinationId"].is_string())
-    {
-        let destination =
-            format!("{}/{}", str_field(import_result, "type"), str_field(import_result, "destinationId"));
-        let (reason, fix) = if import_result["overwrite"] == true {
-            (format!("it was imported over {destination}, a copy that was made meanwhile"), None)
+    for imported in &report.success_results {
+        let Some(destination_id) = &imported.destination_id else { continue };
+        let destination = format!("{}/{destination_id}", imported.object.kind);
+        let name = imported.object.name();
+
+        if imported.overwrite {
+            let reason = format!("it was imported over {destination}, a copy that was made meanwhile");
+            refused_changes.push(RefusedChange { name, reason, fix: None });
         } else {
             created_names.push(destination);
-            let fix = "import it on another server, or write your own document".to_owned();
-            ("another space has an object with this identifier".to_owned(), Some(fix))
-        };
-        refused_changes.push(RefusedChange { name: name(import_result), reason, fix });
+            refused_changes.push(RefusedChange {
+                name,
+                reason: "another space has an object with this identifier".to_owned(),
+                fix: Some("import it on another server, or write your own document".to_owned()),
+            });
+        }
     }
 
     let redirected_count = refused_changes.len();
@@ -149,25 +169,21 @@ fn revert_redirected(
 }
 
 /// Converts an entry of the import report's `errors` into a rejection.
-fn parse_import_error(error: &Value) -> RefusedChange {
-    let cause = &error["error"];
-    let missing_references: Vec<_> = array_items(&cause["references"]).map(name).collect();
-    let detail = if missing_references.is_empty() {
-        str_field(cause, "message").to_owned()
+fn refusal_for(failure: &ImportFailure) -> RefusedChange {
+    let error = &failure.error;
+    let detail = if error.references.is_empty() {
+        error.message.clone().unwrap_or_default()
     } else {
-        missing_references.join(", ")
+        let missing_names: Vec<_> = error.references.iter().map(ObjectId::name).collect();
+        missing_names.join(", ")
     };
-    let reason = [str_field(cause, "type"), &detail]
-        .iter()
-        .filter(|part| !part.is_empty())
-        .copied()
-        .collect::<Vec<_>>()
-        .join(": ");
+    let mut parts = vec![error.kind.as_str(), &detail];
+    parts.retain(|part| !part.is_empty());
 
-    let fix = match str_field(cause, "type") {
+    let fix = match error.kind.as_str() {
         "missing_references" => Some("create what it refers to first"),
         "unsupported_type" => Some("this server has no such objects: take it out of the file"),
         _ => None,
     };
-    RefusedChange { name: name(error), reason, fix: fix.map(str::to_owned) }
+    RefusedChange { name: failure.object.name(), reason: parts.join(": "), fix: fix.map(str::to_owned) }
 }

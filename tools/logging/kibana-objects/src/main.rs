@@ -104,6 +104,7 @@ mod import;
 mod measure;
 mod object;
 mod render;
+mod response;
 mod saved;
 mod store;
 
