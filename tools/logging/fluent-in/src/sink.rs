@@ -16,6 +16,8 @@ use crate::dedup::RecentChunks;
 const STATE_VERSION: u64 = 1;
 
 const SPOOL_CONTEXT: &str = "keeping events for --into";
+/// A server has no end of input, so the spool treats it as an endless source.
+const IS_ENDLESS: bool = true;
 
 #[derive(Serialize)]
 struct State<'a> {
@@ -35,12 +37,15 @@ impl<'a> State<'a> {
 pub(crate) struct Counts {
     pub(crate) chunks: u64,
     pub(crate) events: u64,
-    /// Number of chunks that had been received before. `duplicate_events` counts the events in them.
+    /// Number of events that the spool has lost.
     pub(crate) lost_events: u64,
+    /// Number of chunks that had been received before.
     pub(crate) duplicate_chunks: u64,
+    /// Number of events in those chunks.
     pub(crate) duplicate_events: u64,
 }
 
+/// The destination of all connections' events.
 pub(crate) struct Sink<'a> {
     out: &'a mut Out,
     spool: Option<Spool>,
@@ -52,20 +57,24 @@ pub(crate) struct Sink<'a> {
 
 impl<'a> Sink<'a> {
     pub(crate) fn open(args: &Args, out: &'a mut Out, stop: &Arc<StopSignal>) -> cli::Result<Self> {
-        let mut recent_chunks = RecentChunks::default();
-        let mut spool = None;
-        let mut state_lock = None;
-        if let Some(path) = &args.state {
-            let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
-            recent_chunks =
-                batch_options::load_or_reset(Some(path), STATE_VERSION, || load_state(path).map(Some))?
-                    .0
-                    .unwrap_or_default();
-            spool = args.into.open((path, &lock), &State::new(&recent_chunks), stop, true)?;
-            state_lock = Some(lock);
-        }
+        let counts = Counts::default();
+        let Some(path) = &args.state else {
+            return Ok(Self {
+                out,
+                spool: None,
+                _lock: None,
+                recent_chunks: RecentChunks::default(),
+                counts,
+            });
+        };
 
-        Ok(Self { out, spool, _lock: state_lock, recent_chunks, counts: Counts::default() })
+        let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
+        let (stored_chunks, _was_reset) =
+            batch_options::load_or_reset(Some(path), STATE_VERSION, || load_state(path).map(Some))?;
+        let recent_chunks = stored_chunks.unwrap_or_default();
+
+        let spool = args.into.open((path, &lock), &State::new(&recent_chunks), stop, IS_ENDLESS)?;
+        Ok(Self { out, spool, _lock: Some(lock), recent_chunks, counts })
     }
 
     /// Whether events can be written without blocking.
@@ -83,12 +92,16 @@ impl<'a> Sink<'a> {
         for batch in &batches {
             self.write_batch(batch)?;
         }
-        match &mut self.spool {
-            Some(spool) => spool.mark_durable(&State::new(&self.recent_chunks)).context(SPOOL_CONTEXT)?,
+
+        if let Some(spool) = &mut self.spool {
+            spool.mark_durable(&State::new(&self.recent_chunks)).context(SPOOL_CONTEXT)?;
+        } else {
             // Events that the reader left in the pipe when it exited were not delivered, so they get no
             // acknowledgement.
-            None if !self.out.wait_until_consumed()? => return Ok(()),
-            None => {}
+            let is_consumed = self.out.wait_until_consumed()?;
+            if !is_consumed {
+                return Ok(());
+            }
         }
 
         for EventBatch { rows, on_stored, .. } in batches {
@@ -100,13 +113,19 @@ impl<'a> Sink<'a> {
 
     /// Writes the events of a batch, except those of duplicate chunks.
     fn write_batch(&mut self, batch: &EventBatch) -> cli::Result<()> {
+        // The rows in `start..end` are new and not yet written. Consecutive new chunks take a single write.
         let mut start = 0;
         let mut end = 0;
         let mut event_count = 0;
         for chunk in &batch.chunks {
             self.counts.chunks += 1;
             self.counts.events += chunk.event_count;
-            if chunk.fingerprint.is_none_or(|fingerprint| self.recent_chunks.insert(fingerprint)) {
+
+            let is_new = match chunk.fingerprint {
+                Some(fingerprint) => self.recent_chunks.insert(fingerprint),
+                None => true,
+            };
+            if is_new {
                 event_count += chunk.event_count;
             } else {
                 self.counts.duplicate_chunks += 1;
@@ -130,16 +149,23 @@ impl<'a> Sink<'a> {
 
     /// Lets the spool deliver a partial batch while the input is idle.
     pub(crate) fn tick(&mut self) -> cli::Result<()> {
-        let Some(spool) = self.spool.as_mut().filter(|spool| !spool.is_disk_full()) else { return Ok(()) };
-        self.counts.lost_events += batch_options::take_loss(spool).map_or(0, |loss| loss.rows);
-        spool.seal_if_due(&State::new(&self.recent_chunks)).map(drop).context(SPOOL_CONTEXT)
+        let Some(spool) = &mut self.spool else { return Ok(()) };
+        if spool.is_disk_full() {
+            return Ok(());
+        }
+
+        if let Some(loss) = batch_options::take_loss(spool) {
+            self.counts.lost_events += loss.rows;
+        }
+        spool.seal_if_due(&State::new(&self.recent_chunks)).context(SPOOL_CONTEXT)?;
+        Ok(())
     }
 
     /// Closes the spool at the end of the run.
     pub(crate) fn finish(&mut self, stop: &StopSignal) -> cli::Result<()> {
         let state = State::new(&self.recent_chunks);
         if let Some(spool) = self.spool.take() {
-            batch_options::finish(spool, &state, stop, true)?;
+            batch_options::finish(spool, &state, stop, IS_ENDLESS)?;
         }
         Ok(())
     }
@@ -157,8 +183,10 @@ fn load_state(path: &Path) -> cli::Result<RecentChunks> {
     }
 
     let state_json = files::read_versioned(path, STATE_VERSION).context("reading the state")?;
-    let stored_state = serde_json::from_slice::<StoredState>(&state_json).ok();
-    stored_state.and_then(|stored_state| RecentChunks::from_hex(&stored_state.chunks)).ok_or_else(|| {
-        Error::invalid(context, "not a state file of fluent-in").hint("use another file to start over")
-    })
+    if let Ok(state) = serde_json::from_slice::<StoredState>(&state_json)
+        && let Some(chunks) = RecentChunks::from_hex(&state.chunks)
+    {
+        return Ok(chunks);
+    }
+    Err(Error::invalid(context, "not a state file of fluent-in").hint("use another file to start over"))
 }
