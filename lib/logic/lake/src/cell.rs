@@ -126,6 +126,11 @@ fn parse_int(text: &str) -> Result<i64, String> {
     })
 }
 
+/// Whether a column of this type can store the value.
+pub(crate) fn fits(value: Value, column_type: ColumnType) -> bool {
+    Cell::from_json(value, column_type).is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,14 +8,12 @@ use pipeline::Partition;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+pub use crate::iceberg::properties::{CONVERTED, CONVERTING, Finished};
+
 use crate::iceberg::{self, Table};
 use crate::snapshot::Snapshot;
 use crate::{CommittedOffsets, DataFile, Error, Lake, Result, Schema};
 
-/// The table property with the [`Unfinished`] conversion.
-pub const CONVERTING: &str = "bareplane.converting";
-/// The table property with the [`Finished`] conversion.
-pub const CONVERTED: &str = "bareplane.converted";
 /// The table property with the [`EndOffsets`] up to which the Parquet lake is accounted for.
 pub const CONVERTED_OFFSETS: &str = "bareplane.converted-offsets";
 
@@ -33,19 +31,6 @@ pub struct Unfinished {
     pub commit: u64,
     /// The number of their rows that the table has.
     pub rows: u64,
-}
-
-/// The point at which a table continues a Parquet lake.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finished {
-    /// The URL of the Parquet lake.
-    pub lake: String,
-    /// The topic that was converted.
-    pub topic: String,
-    /// The number of the last log entry that the table has.
-    pub commit: u64,
-    /// The sequence number of the last snapshot that the conversion has added.
-    pub sequence_number: i64,
 }
 
 /// The relation of a table to the topic in a Parquet lake.

@@ -4,9 +4,10 @@ use ndjson::Value;
 use typed_json::parse::json_text;
 use values::{Decimal, time};
 
+use crate::cell::fits;
 use crate::schema::{ColumnType, Schema};
 use crate::source_types::SourceTypes;
-use crate::widen::fits;
+use crate::substitute::{Substitute, quoted, substitute};
 
 /// The replacements that are allowed, beside those for values that no column of the type can store, such as
 /// `infinity`.
@@ -27,18 +28,6 @@ pub struct FittedRow {
     pub row: Vec<u8>,
     /// The columns whose value is not the source's, each with a description of the change.
     pub approximations: Vec<(String, &'static str)>,
-}
-
-/// A JSON value that stands for one that its column cannot store.
-pub(crate) struct Substitute {
-    json: String,
-    description: &'static str,
-}
-
-impl Substitute {
-    fn new(json: impl Into<String>, description: &'static str) -> Self {
-        Self { json: json.into(), description }
-    }
 }
 
 /// A field of a row that is being fitted.
@@ -85,7 +74,7 @@ impl Tolerance {
                 if self.may_convert { convert(value, column_type, source.get(&field.name)) } else { None };
             let value = converted.as_deref().filter(|_| column_type.is_number()).map_or(value, Value::Number);
             if let Some(json) = &converted {
-                field.json = json.clone();
+                field.json.clone_from(json);
                 has_changed = true;
             }
 
@@ -164,10 +153,6 @@ impl ColumnType {
     }
 }
 
-fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
-}
-
 fn object<'a>(fields: impl IntoIterator<Item = &'a Field>) -> Vec<u8> {
     let mut row = vec![b'{'];
     for field in fields {
@@ -213,63 +198,6 @@ fn convert(value: Value, column_type: ColumnType, declared: Option<ColumnType>) 
             if scanned.is_ok() && is_number { Some(text.into_owned()) } else { None }
         }
         _ => None,
-    }
-}
-
-/// Returns the substitute for a value that a database has in columns of this type, but a lake cannot have.
-pub(crate) fn substitute(value: Value, column_type: ColumnType, is_key: bool) -> Option<Substitute> {
-    const OUT_OF_RANGE: &str =
-        "times that are infinite or out of range are stored as 0001-01-01 or 9999-12-31";
-
-    let (first, last) = match (column_type, value) {
-        (ColumnType::Date, _) => ("\"0001-01-01\"", "\"9999-12-31\""),
-        (ColumnType::Timestamp, _) => ("\"0001-01-01T00:00:00Z\"", "\"9999-12-31T23:59:59.999999Z\""),
-        (ColumnType::Text, Value::Object(json)) if json.starts_with("{\"b64\":") => {
-            return Some(Substitute::new(
-                quoted(json),
-                "text that is not UTF-8 is stored as {\"b64\":\"…\"}",
-            ));
-        }
-        (ColumnType::Int | ColumnType::Decimal { .. }, Value::Text(_)) if !is_key => {
-            return if fits(value, ColumnType::Double) {
-                Some(Substitute::new("null", "NaN and infinite numbers are stored as null"))
-            } else {
-                None
-            };
-        }
-        _ => return None,
-    };
-
-    if !matches!(value, Value::Text(_)) {
-        return None;
-    }
-
-    let text = value.text()?;
-    let has_zero_part = |date: &str| {
-        let parts: Vec<_> = date.split('-').map(|part| (part.len(), part.parse::<u16>().ok())).collect();
-        matches!(parts[..], [(4, Some(_)), (2, Some(month)), (2, Some(day))] if month == 0 || day == 0)
-    };
-
-    match time::parse_micros_of_any_year(&text) {
-        Some(micros) if i64::try_from(micros).is_err() => {
-            Some(Substitute::new(if micros < 0 { first } else { last }, OUT_OF_RANGE))
-        }
-        _ if text.eq_ignore_ascii_case("infinity") => Some(Substitute::new(last, OUT_OF_RANGE)),
-        _ if text.eq_ignore_ascii_case("-infinity") => Some(Substitute::new(first, OUT_OF_RANGE)),
-        _ if is_key => {
-            if text.starts_with("0000-00-00") {
-                Some(Substitute::new(first, "zero dates in a key are stored as 0001-01-01"))
-            } else {
-                None
-            }
-        }
-        _ => {
-            if has_zero_part(text.get(..10)?) {
-                Some(Substitute::new("null", "dates with a zero month or day are stored as null"))
-            } else {
-                None
-            }
-        }
     }
 }
 

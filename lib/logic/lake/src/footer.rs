@@ -3,7 +3,8 @@
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 
 use crate::Result;
-use crate::log::{DataFile, Lake};
+use crate::log::Lake;
+use crate::log_entry::DataFile;
 
 impl Lake {
     /// Reads a file's Parquet footer. Returns `None` if the file is not Parquet.

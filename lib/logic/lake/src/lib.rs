@@ -11,6 +11,10 @@
 //!
 //! [`iceberg_spec`] has the files of Iceberg's specification: table metadata, manifests and partition transforms.
 
+// Modules depend in one direction. From the bottom: `schema`, `cell`, `field_stats`, `iceberg_fields`, `source_types`,
+// and then `sampler`, `widen` and `fit`. `iceberg` and the Parquet lake's `log` build on these and on `store`, and
+// `conversion` on both.
+
 mod cell;
 mod column_chunk;
 mod columns;
@@ -18,19 +22,25 @@ pub mod conversion;
 mod ddl;
 mod decimal;
 mod error;
+mod field_stats;
 mod fit;
 mod footer;
 pub mod iceberg;
+mod iceberg_fields;
 pub mod iceberg_spec;
 mod identity;
 mod legacy_hash;
 mod log;
+mod log_entry;
+mod log_names;
 mod parse;
 mod rows;
+mod sampler;
 mod schema;
 mod snapshot;
 mod source_types;
 mod store;
+mod substitute;
 mod table;
 mod topic;
 mod widen;
@@ -38,10 +48,12 @@ mod widen;
 pub use error::{Error, Result};
 pub use fit::{FittedRow, Tolerance};
 pub use identity::{Checksum, InputIdentity, MessageFingerprint, RowIdentity, row_hash};
-pub use log::{Commit, CommittedOffsets, DataFile, Lake, MergedFile, Rewrite};
+pub use log::Lake;
+pub use log_entry::{Commit, CommittedOffsets, DataFile, MergedFile, Rewrite};
 pub use parse::InvalidRow;
 pub use rows::RowReader;
-pub use schema::{Column, ColumnType, Schema, SchemaSampler};
+pub use sampler::SchemaSampler;
+pub use schema::{Column, ColumnType, Schema};
 pub use source_types::SourceTypes;
 pub use store::{S3Options, Store};
 pub use table::Table;

@@ -1,21 +1,15 @@
-//! Table schemas: declared by the user, or inferred from a sample of rows.
+//! The columns of a table, and their types.
 
 use std::fmt;
 use std::str::FromStr;
 
 use ndjson::Value;
-use pipeline::{Partition, PartitionSource};
 use serde::de::Error as _;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use values::{number, time};
+use values::number;
 
-use crate::cell::Cell;
-use crate::source_types::SourceTypes;
-use crate::{decimal, fit};
-
-/// The most decimal places of a number that counts as exact if its source declares no type.
-pub(crate) const MAX_INFERRED_SCALE: u8 = 12;
+use crate::decimal;
 
 /// The type of a column. Every column is nullable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,7 +161,7 @@ pub struct Schema {
 }
 
 /// The maximum number of columns. More are assumed to be a mistake.
-const MAX_COLUMNS: usize = 4096;
+pub(crate) const MAX_COLUMNS: usize = 4096;
 
 impl Schema {
     /// Creates a schema.
@@ -299,262 +293,9 @@ impl<'de> Deserialize<'de> for Schema {
     }
 }
 
-/// Infers a schema from a sample of rows.
-#[derive(Debug, Default)]
-pub struct SchemaSampler {
-    columns: Vec<(String, FieldStats)>,
-    source_types: SourceTypes,
-    /// The fields of `day` and `hour` levels.
-    time_fields: Vec<String>,
-}
-
-/// Statistics on the sampled values of one field.
-#[derive(Debug, Default)]
-pub(crate) struct FieldStats {
-    declared: Option<ColumnType>,
-    /// Whether a value does not fit that type.
-    has_misfit: bool,
-    /// Whether a value is a date or a time of any precision.
-    has_time: bool,
-    /// The kinds of values seen, as a bit set of `KIND_BOOL`, `KIND_INT` and the other flags below.
-    kinds: u8,
-    /// The most digits seen before the point; `scale` is the most seen after it.
-    integer_digits: usize,
-    scale: usize,
-    /// Whether a number has more digits than a double can store.
-    exceeds_double: bool,
-}
-
-const KIND_BOOL: u8 = 1;
-const KIND_INT: u8 = 2;
-const KIND_DECIMAL: u8 = 4;
-const KIND_DOUBLE: u8 = 8;
-const KIND_TIMESTAMP: u8 = 16;
-const KIND_DATE: u8 = 32;
-const KIND_TEXT: u8 = 64;
-const KIND_NESTED: u8 = 128;
-
-impl SchemaSampler {
-    /// Creates a sampler that prefers the source's types to inferred ones.
-    pub fn with_source_types(source_types: SourceTypes) -> Self {
-        Self { source_types, ..Self::default() }
-    }
-
-    /// Makes the fields of `day` and `hour` levels times, even if some of their values do not fit.
-    #[must_use]
-    pub fn partitioned_by(self, partitioning: &[Partition]) -> Self {
-        let time_field = |level: &Partition| match &level.source {
-            PartitionSource::Day(field) | PartitionSource::Hour(field) => Some(field.clone()),
-            PartitionSource::Topic | PartitionSource::Field(_) => None,
-        };
-        Self { time_fields: partitioning.iter().filter_map(time_field).collect(), ..self }
-    }
-
-    /// Adds a row to the sample.
-    ///
-    /// # Errors
-    /// Fails, and ignores the row, if it is not a single JSON object.
-    pub fn add_row(&mut self, line: &[u8]) -> Result<(), ndjson::ScanError> {
-        ndjson::for_each_field(line, |_, _| ())?;
-        let mut expected_index = 0;
-        ndjson::for_each_field(line, |name, value| {
-            // The schema already has too many columns, so further fields need not be tracked.
-            if self.columns.len() > MAX_COLUMNS {
-                return;
-            }
-
-            let name = name.decode();
-            let index = match self.columns.get(expected_index) {
-                Some((column_name, _)) if *column_name == name => Some(expected_index),
-                _ => self.columns.iter().position(|(column_name, _)| *column_name == name),
-            };
-            let index = index.unwrap_or_else(|| {
-                let stats = FieldStats::new(self.source_types.get(&name));
-                self.columns.push((name.into_owned(), stats));
-                self.columns.len() - 1
-            });
-            expected_index = index + 1;
-            self.columns[index].1.observe(&value);
-        })
-    }
-
-    /// Returns whether no sampled row had a field.
-    pub fn is_empty(&self) -> bool {
-        self.columns.is_empty()
-    }
-
-    /// Returns a schema that holds all sampled rows.
-    ///
-    /// # Errors
-    /// Fails if the fields do not form a valid schema.
-    pub fn schema(&self) -> Result<Schema, String> {
-        let column = |(name, stats): &(String, FieldStats)| Column {
-            name: name.clone(),
-            data_type: match stats.declared {
-                Some(declared) if stats.has_misfit && stats.has_time && self.time_fields.contains(name) => {
-                    declared
-                }
-                _ => stats.column_type(),
-            },
-        };
-        Schema::new(self.columns.iter().map(column).collect())
-    }
-
-    /// Returns [`SchemaSampler::schema`], in which the columns that were always null count as empty.
-    ///
-    /// # Errors
-    /// Fails if the fields do not form a valid schema.
-    pub fn provisional_schema(&self) -> Result<Schema, String> {
-        let empty_indices =
-            (0..self.columns.len()).filter(|index| self.columns[*index].1.kinds == 0).collect();
-        Ok(Schema { empty_indices, ..self.schema()? })
-    }
-}
-
-impl FieldStats {
-    pub(crate) fn new(declared: Option<ColumnType>) -> Self {
-        Self { declared, ..Self::default() }
-    }
-
-    /// Returns the declared type if all values fit it, or else the inferred one. A declared decimal stays a
-    /// decimal as long as the values are numbers.
-    pub(crate) fn column_type(&self) -> ColumnType {
-        let is_exact_number = self.kinds & !(KIND_INT | KIND_DECIMAL) == 0;
-        let is_number = self.kinds & !(KIND_INT | KIND_DECIMAL | KIND_DOUBLE) == 0;
-        match (self.declared, u8::try_from(self.scale)) {
-            (Some(ColumnType::Timestamp), _) if self.kinds == KIND_DATE => ColumnType::Date,
-            (Some(declared), _) if !self.has_misfit => declared,
-            (Some(ColumnType::Decimal { .. }), Ok(scale))
-                if is_exact_number && self.integer_digits + self.scale <= 38 =>
-            {
-                ColumnType::Decimal { precision: 38, scale }
-            }
-            // The rows with such numbers are rejected, since a double would make all others inexact.
-            (Some(declared @ ColumnType::Decimal { .. }), _) if is_number => declared,
-            _ => self.inferred_type(),
-        }
-    }
-
-    pub(crate) fn observe(&mut self, value: &Value) {
-        if let Some(declared) = self.declared.filter(|declared| Cell::from_json(*value, *declared).is_err()) {
-            // Such a value has a substitute, and says nothing against the type.
-            if fit::substitute(*value, declared, false).is_some() {
-                return;
-            }
-            self.has_misfit = true;
-        }
-
-        self.kinds |= match value {
-            Value::Missing | Value::Null => 0,
-            Value::Bool(_) => KIND_BOOL,
-            Value::Array(_) | Value::Object(_) => KIND_NESTED,
-            Value::Number(text) => self.observe_number(text),
-            Value::Text(text) => {
-                let text = text.decode();
-                let is_time = time::parse_micros(&text).is_some();
-                self.has_time |= is_time;
-                if time::parse_days(&text).is_some() {
-                    KIND_DATE
-                } else if is_time && !time::has_submicrosecond_digits(&text) {
-                    KIND_TIMESTAMP
-                } else {
-                    KIND_TEXT
-                }
-            }
-        }
-    }
-
-    fn observe_number(&mut self, text: &str) -> u8 {
-        if text.contains(['e', 'E']) {
-            return KIND_DOUBLE;
-        }
-
-        self.exceeds_double |= !number::fits_float(text, false);
-        let (integer_digits, mut scale) = decimal::count_digits(text);
-
-        // Keep two written decimal places, as in the amounts 12.50 and 12.00. In contrast, 7.0 is just
-        // another way to write 7.
-        let written_places = text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
-        if written_places == 2 {
-            scale = written_places;
-        }
-
-        (self.integer_digits, self.scale) = (self.integer_digits.max(integer_digits), self.scale.max(scale));
-        if scale > 0 {
-            KIND_DECIMAL
-        } else if text.parse::<i64>().is_ok() {
-            KIND_INT
-        } else {
-            // Too large for 64 bits.
-            KIND_DECIMAL
-        }
-    }
-
-    fn inferred_type(&self) -> ColumnType {
-        match self.kinds {
-            KIND_BOOL => ColumnType::Bool,
-            KIND_INT => ColumnType::Int,
-            KIND_TIMESTAMP => ColumnType::Timestamp,
-            KIND_DATE => ColumnType::Date,
-            kinds if kinds & !(KIND_TIMESTAMP | KIND_DATE | KIND_TEXT) == 0 && kinds != 0 => ColumnType::Text,
-            kinds if kinds & !(KIND_INT | KIND_DECIMAL | KIND_DOUBLE) == 0 && kinds != 0 => {
-                self.numeric_type()
-            }
-            _ => ColumnType::Json,
-        }
-    }
-
-    /// Chooses the type of a numeric field. Numbers with up to 12 decimal places are assumed to be exact
-    /// decimals.
-    fn numeric_type(&self) -> ColumnType {
-        let scale = u8::try_from(self.scale).unwrap_or(u8::MAX);
-        match self.integer_digits + self.scale {
-            _ if (self.kinds & KIND_DOUBLE != 0 || scale > MAX_INFERRED_SCALE) && !self.exceeds_double => {
-                ColumnType::Double
-            }
-            digits if scale > MAX_INFERRED_SCALE && digits <= 38 => {
-                ColumnType::Decimal { precision: 38, scale }
-            }
-            _ if self.kinds & KIND_DOUBLE != 0 => ColumnType::Json,
-            // These numbers look computed, so later ones may have more decimal places.
-            0..=26 if scale > 4 => ColumnType::Decimal { precision: 38, scale: MAX_INFERRED_SCALE },
-            // This leaves room for numbers a thousand times larger and still fits in 64 bits.
-            0..=15 => ColumnType::Decimal { precision: 18, scale },
-            16..=38 => ColumnType::Decimal { precision: 38, scale },
-            // No decimal type holds more than 38 digits.
-            _ => ColumnType::Json,
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn infer(rows: &[&str]) -> String {
-        let mut sampler = SchemaSampler::default();
-        for row in rows.iter() {
-            sampler.add_row(row.as_bytes()).unwrap();
-        }
-        serde_json::to_string(&sampler.schema().unwrap()).unwrap()
-    }
-
-    #[test]
-    fn infers_column_types_from_a_sample() {
-        assert_eq!(
-            infer(&[r#"{"a":true,"b":1,"c":"x","d":"2026-01-01T00:00:00Z","e":"2026-01-31"}"#]),
-            r#"{"a":"bool","b":"int","c":"string","d":"timestamp","e":"date"}"#
-        );
-        assert_eq!(infer(&[r#"{"a":1.25}"#, r#"{"a":100}"#]), r#"{"a":"decimal(18,2)"}"#);
-        assert_eq!(infer(&[r#"{"a":123456789012345678901}"#]), r#"{"a":"decimal(38,0)"}"#);
-        assert_eq!(infer(&[r#"{"a":1234567890123456789012345678901234567890}"#]), r#"{"a":"json"}"#);
-        assert_eq!(infer(&[r#"{"a":1234.56789}"#]), r#"{"a":"decimal(38,12)"}"#);
-
-        assert_eq!(infer(&[r#"{"a":1e5}"#, r#"{"a":0.1}"#]), r#"{"a":"double"}"#);
-        assert_eq!(infer(&[r#"{"a":0.30000000000000004}"#]), r#"{"a":"double"}"#);
-        assert_eq!(infer(&[r#"{"a":null}"#, r#"{"b":{}}"#]), r#"{"a":"json","b":"json"}"#);
-        assert_eq!(infer(&[r#"{"a":null}"#, r#"{"a":1}"#]), r#"{"a":"int"}"#);
-    }
 
     #[test]
     fn widens_only_for_numbers_and_new_fields() {
@@ -585,25 +326,6 @@ mod tests {
         assert_eq!(merged_type("decimal(38,3)", "int").as_deref(), Some("decimal(38,3)"));
         assert_eq!(merged_type("string", "int").as_deref(), Some("string"));
         assert_eq!(merged_type("bool", "int"), None);
-    }
-
-    #[test]
-    fn infers_text_or_json_for_mixed_values() {
-        assert_eq!(infer(&[r#"{"a":"2026-01-01"}"#, r#"{"a":"x"}"#]), r#"{"a":"string"}"#);
-        assert_eq!(infer(&[r#"{"a":"1"}"#, r#"{"a":1}"#]), r#"{"a":"json"}"#);
-        assert_eq!(infer(&[r#"{"a":"2026-01-01T00:00:00.0000001"}"#]), r#"{"a":"string"}"#);
-        assert_eq!(infer(&[r#"{"a":"2026-01-01 00:00:00"}"#]), r#"{"a":"timestamp"}"#);
-    }
-
-    #[test]
-    fn stops_sampling_fields_at_the_column_limit() {
-        let mut sampler = SchemaSampler::default();
-        for row in 0..100 {
-            let json_members: Vec<_> = (0..1000).map(|field| format!("\"{row}-{field}\":1")).collect();
-            sampler.add_row(format!("{{{}}}", json_members.join(",")).as_bytes()).unwrap();
-        }
-        assert_eq!(sampler.columns.len(), MAX_COLUMNS + 1);
-        assert!(sampler.schema().unwrap_err().contains("columns"));
     }
 
     #[test]

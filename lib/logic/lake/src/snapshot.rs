@@ -1,11 +1,8 @@
 //! Replays the log to find the files that a lake consists of.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
 
-use crate::log::{Commit, DataFile, Lake};
-use crate::{Error, Result};
+use crate::log_entry::{Commit, DataFile};
 
 /// The directory that keeps replaced files for readers that started earlier or lag behind.
 pub(crate) const REPLACED_DIR: &str = "_replaced";
@@ -119,75 +116,6 @@ impl Snapshot {
                 FileState::Replaced { successor } => logged = &self.files[successor],
                 FileState::Expired => return None,
             }
-        }
-    }
-}
-
-impl Lake {
-    /// Reads the whole log in order. Once files have been rewritten, a missing entry is an error, because
-    /// without it rows could count twice.
-    pub(crate) fn read_all_commits(&self) -> Result<Vec<Commit>> {
-        let commits = self.read_entries(&self.entry_numbers()?)?;
-        match commits.last() {
-            Some(last) if last.generation > 0 && last.number != commits.len() as u64 => {
-                self.read_entries(&(1..=last.number).collect::<Vec<_>>())
-            }
-            _ => Ok(commits),
-        }
-    }
-
-    /// Reads entries in order, with concurrent requests if the store benefits from them.
-    pub(crate) fn read_entries(&self, numbers: &[u64]) -> Result<Vec<Commit>> {
-        let next_index = AtomicUsize::new(0);
-        let worker = || {
-            let mut entries = Vec::new();
-            while let Some(number) = numbers.get(next_index.fetch_add(1, Ordering::Relaxed)) {
-                entries.push(self.read_entry(*number)?);
-            }
-            Ok(entries)
-        };
-
-        let mut commits: Vec<Commit> = thread::scope(|scope| {
-            let threads: Vec<_> =
-                (1..self.store.read_concurrency().min(numbers.len())).map(|_| scope.spawn(worker)).collect();
-            let mut worker_results: Vec<Result<Vec<Commit>>> = vec![worker()];
-            worker_results.extend(threads.into_iter().filter_map(|thread| thread.join().ok()));
-            worker_results.into_iter().collect::<Result<Vec<_>>>()
-        })?
-        .into_iter()
-        .flatten()
-        .collect();
-
-        commits.sort_unstable_by_key(|commit| commit.number);
-        if commits.len() < numbers.len() {
-            let reason = format!("only {} of {} entries could be read", commits.len(), numbers.len());
-            return Err(Error::Corrupt { name: "_log".to_owned(), reason });
-        }
-        Ok(commits)
-    }
-
-    /// Returns the state of a file according to the current log.
-    pub(crate) fn file_state(&self, name: &str) -> Result<Option<FileState>> {
-        Ok(Snapshot::new(&self.read_all_commits()?).state(name))
-    }
-
-    /// Reads a data file with `read`, or its copy if compaction has replaced it since the log was read.
-    pub(crate) fn read_data_file<T>(&self, name: &str, read: impl Fn(&str) -> Result<T>) -> Result<T> {
-        let error = match read(name) {
-            Err(error) if error.is_missing_file() => error,
-            result => return result,
-        };
-        if name.starts_with(&format!("{REPLACED_DIR}/")) {
-            return Err(Error::Expired(name.to_owned()));
-        }
-        match read(&replaced_path(name)) {
-            Err(error) if error.is_missing_file() => {}
-            result => return result,
-        }
-
-        match self.file_state(name) {
-            Ok(Some(FileState::Replaced { .. } | FileState::Expired)) => Err(Error::Expired(name.to_owned())),
-            _ => Err(error),
         }
     }
 }

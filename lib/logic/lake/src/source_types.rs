@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crate::iceberg_spec::Field;
 use pipeline::{Partition, PartitionSource};
 
-use crate::iceberg::{column_type, logical_type};
+use crate::iceberg_fields::logical_type;
+use crate::iceberg_fields::mapping::column_type;
 use crate::schema::ColumnType;
 
 /// The type in which a decimal without a declared precision starts.

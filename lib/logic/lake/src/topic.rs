@@ -7,7 +7,8 @@ use parquet::file::statistics::Statistics;
 use percent_encoding::percent_decode_str;
 use pipeline::{Partition, PartitionSource};
 
-use crate::log::{Commit, DataFile, Lake};
+use crate::log::Lake;
+use crate::log_entry::{Commit, DataFile};
 use crate::schema::{Column, ColumnType, Schema};
 use crate::snapshot::Snapshot;
 use crate::{Error, Result};

@@ -3,9 +3,10 @@
 use ndjson::Value;
 use values::number;
 
-use crate::cell::Cell;
+use crate::cell::fits;
 use crate::decimal;
-use crate::schema::{Column, ColumnType, FieldStats, MAX_INFERRED_SCALE, Schema};
+use crate::field_stats::{FieldStats, MAX_INFERRED_SCALE};
+use crate::schema::{Column, ColumnType, Schema};
 use crate::source_types::SourceTypes;
 
 /// The changes that make a row fit a schema.
@@ -101,10 +102,6 @@ impl NumberRange {
             _ => double.or(decimal),
         }
     }
-}
-
-pub(crate) fn fits(value: Value, column_type: ColumnType) -> bool {
-    Cell::from_json(value, column_type).is_ok()
 }
 
 /// Returns the type of a column whose first value is `value`.

@@ -7,7 +7,7 @@ use parquet::basic::Repetition;
 use parquet::schema::types::{Type as Node, TypePtr};
 
 use super::column_decoder::Batch;
-use super::primitive::write_json;
+use crate::iceberg_fields::primitive::write_json;
 
 /// A node of a file's schema.
 #[derive(Clone, Copy)]

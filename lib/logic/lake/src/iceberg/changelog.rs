@@ -12,11 +12,10 @@ use crate::iceberg_spec::{Field, Schema, Snapshot, Type};
 use self::diff::{Diff, FileRows};
 pub use self::files::SideFiles;
 pub use self::rows::RowValues;
-use super::expire::OPERATION;
-use super::writer::KEY_PROPERTY;
-use super::{Result, Table, column_type, corrupt, unsupported};
+use super::properties::{CONVERTED, CONVERTING, Finished, KEY_PROPERTY, OPERATION};
+use super::{Result, Table, corrupt, unsupported};
 use crate::ColumnType;
-use crate::conversion::{CONVERTED, CONVERTING, Finished};
+use crate::iceberg_fields::mapping::column_type;
 
 /// The value of [`OPERATION`] for a commit that removes old rows.
 const EXPIRE_ROWS: &str = "expire-rows";

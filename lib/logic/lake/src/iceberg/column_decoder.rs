@@ -13,9 +13,9 @@ use parquet::file::metadata::ColumnChunkMetaData;
 use parquet::file::reader::{ChunkReader, Length};
 use parquet::file::serialized_reader::SerializedPageReader;
 
-use super::primitive::{has_text_form, to_cell};
 use super::{FileIo, Result, corrupt, unsupported};
 use crate::cell::Cell;
+use crate::iceberg_fields::primitive::{has_text_form, to_cell};
 
 /// The entries that some rows have in one column. A column has no levels of a kind whose maximum is zero.
 pub(super) struct Batch {

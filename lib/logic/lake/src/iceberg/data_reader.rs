@@ -11,9 +11,9 @@ use parquet::file::metadata::ParquetMetaData;
 use super::assemble::{Assembler, FileField};
 use super::column_decoder::{ColumnDecoder, invalid_values};
 use super::data_writer::value_range;
-use super::primitive::to_cell;
 use super::{FileIo, Result, corrupt, unsupported};
 use crate::cell::Cell;
+use crate::iceberg_fields::primitive::to_cell;
 
 /// The number of rows that are decoded at a time.
 const BATCH_ROWS: usize = 2048;

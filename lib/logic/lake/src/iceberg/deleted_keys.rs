@@ -7,14 +7,13 @@ use std::io::BufRead;
 
 use serde::{Deserialize, Serialize};
 
+use super::file_name::KEYS_EXTENSION;
 use super::state::DELETED_KEYS;
 use super::{Result, Table, corrupt};
 
 /// The number of keys from which a file is no longer merged, and the number of such files that are kept.
 const FULL_FILE_KEYS: u64 = 250_000;
 const MAX_FULL_FILES: usize = 4;
-
-pub(super) const EXTENSION: &str = "keys.zst";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct KeyFile {
@@ -51,8 +50,11 @@ pub(super) fn append(
     keys: &[(String, &str)],
     latest: &str,
 ) -> Result<()> {
-    let uri =
-        format!("{}deleted-{}.{EXTENSION}", table.metadata().metadata_directory(), table.attempt_file_name());
+    let uri = format!(
+        "{}deleted-{}.{KEYS_EXTENSION}",
+        table.metadata().metadata_directory(),
+        table.attempt_file_name()
+    );
     let lines: String = keys.iter().flat_map(|(key, version)| [key, "\t", version, "\n"]).collect();
     let mut content = zstd::encode_all(lines.as_bytes(), 1).map_err(|error| corrupt(&uri, error))?;
     let mut count = keys.len() as u64;

@@ -6,10 +6,12 @@ use crate::iceberg_spec::{Field, PartitionField, PartitionSpec, TableMetadata, T
 use ndjson::Value;
 use pipeline::{Partition, PartitionSource};
 
-use super::layout::{Layout, column_type, new_field};
-use super::logical_type::{self, assign_ids};
-use super::table::TOPIC_PROPERTY;
-use super::{Result, shred, unsupported};
+use super::layout::Layout;
+use super::properties::TOPIC_PROPERTY;
+use super::{Result, unsupported};
+use crate::iceberg_fields::logical_type::{self, assign_ids};
+use crate::iceberg_fields::mapping::{column_type, new_field};
+use crate::iceberg_fields::shred;
 use crate::{Column, Schema, SourceTypes};
 
 /// The columns, key and partitioning of a new table.

@@ -6,7 +6,6 @@ use std::collections::HashSet;
 
 use crate::iceberg_spec::Snapshot;
 
-pub(super) use self::rows::OPERATION;
 use super::file_io::normalize;
 use super::file_name::{FileName, last_part};
 use super::{Result, Table, deleted_keys, unsupported};
@@ -116,7 +115,7 @@ impl Table {
             }
         }
 
-        for uri in unused.iter() {
+        for uri in &unused {
             self.io().remove(uri)?;
         }
 

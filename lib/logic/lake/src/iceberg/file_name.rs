@@ -13,6 +13,9 @@ use super::now_ms;
 
 const UUID_LENGTH: usize = 36;
 
+/// The extension of the files with deleted keys.
+pub(super) const KEYS_EXTENSION: &str = "keys.zst";
+
 /// The mark of one table in the names of its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Owner(u64);
@@ -92,17 +95,12 @@ impl FileName {
         let (seconds, nanos) = uuid.get_timestamp()?.to_unix();
         let mark = prefix.rsplit('-').nth(1).and_then(|mark| mark.strip_prefix('t'));
 
-        ["parquet", "avro", "metadata.json", super::deleted_keys::EXTENSION].contains(&extension).then_some(
-            Self {
-                owner: mark.and_then(|digits| u64::from_str_radix(digits, 16).ok()).map(Owner),
-                sequence_number: prefix
-                    .rsplit('-')
-                    .nth(2)
-                    .and_then(|part| part.strip_prefix('s')?.parse().ok()),
-                created_at_ms: i64::try_from(seconds * 1000 + u64::from(nanos / 1_000_000)).ok()?,
-                commit_times: CommitTimes::parse(prefix),
-            },
-        )
+        ["parquet", "avro", "metadata.json", KEYS_EXTENSION].contains(&extension).then_some(Self {
+            owner: mark.and_then(|digits| u64::from_str_radix(digits, 16).ok()).map(Owner),
+            sequence_number: prefix.rsplit('-').nth(2).and_then(|part| part.strip_prefix('s')?.parse().ok()),
+            created_at_ms: i64::try_from(seconds * 1000 + u64::from(nanos / 1_000_000)).ok()?,
+            commit_times: CommitTimes::parse(prefix),
+        })
     }
 }
 

@@ -8,9 +8,8 @@ use std::collections::{BTreeMap, HashSet};
 use crate::iceberg_spec::{Snapshot, TableMetadata, Update};
 
 use super::Table;
-use super::expire::OPERATION;
+use super::properties::{OPERATION, TOPIC_PROPERTY};
 use super::state::is_own;
-use super::table::TOPIC_PROPERTY;
 
 const DELETE_AFTER_COMMIT: &str = "write.metadata.delete-after-commit.enabled";
 

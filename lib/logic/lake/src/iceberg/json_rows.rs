@@ -3,10 +3,11 @@
 use crate::iceberg_spec::{Field, Literal};
 
 use super::data_reader::DataReader;
-use super::primitive::write_json;
-use super::{Result, ScanFile, Table, column_type, corrupt};
+use super::{Result, ScanFile, Table, corrupt};
 use crate::ColumnType;
 use crate::cell::Cell;
+use crate::iceberg_fields::mapping::column_type;
+use crate::iceberg_fields::primitive::write_json;
 
 /// The rows whose value in a column of integers or UUIDs is greater than one bound, and at most another.
 #[derive(Clone, Debug)]

@@ -13,10 +13,11 @@ use super::data_reader::DataReader;
 use super::data_writer::DataWriter;
 use super::deletes::{DeleteIndex, write_positions};
 use super::key_index::{KeyIndex, KeySearch, Match, VERSION_ID, overlaps, read_versions};
-use super::layout::{Layout, column_type};
+use super::layout::Layout;
 use super::table::LiveFiles;
 use super::{Error, Result, Table, unsupported};
 use crate::cell::Cell;
+use crate::iceberg_fields::mapping::column_type;
 use crate::{ColumnType, NumberRange};
 
 /// Reads stored rows as rows of a layout.
@@ -176,7 +177,7 @@ impl Merge<'_> {
             cells.resize(layout.fields.len(), Cell::Null);
             if let Some((indices, base_key)) = &row.inherited {
                 let base = base_rows[base_key].as_ref().ok_or_else(conflict)?;
-                for index in indices.iter() {
+                for index in indices {
                     cells[*index] = borrowed(&base[*index]);
                 }
             }

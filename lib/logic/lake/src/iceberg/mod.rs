@@ -33,10 +33,11 @@ mod hive;
 mod json_rows;
 mod key_index;
 mod layout;
-pub(crate) mod logical_type;
 mod merge;
-mod primitive;
-mod shred;
+mod open;
+pub(crate) mod properties;
+mod rollback;
+mod scan;
 mod state;
 mod table;
 mod writer;
@@ -51,9 +52,11 @@ pub use evolution::TableDefinition;
 pub use expire::Expiration;
 pub use file_io::{FileIo, S3Grant};
 pub use json_rows::RowRange;
-pub use layout::column_type;
-pub use table::{ScanFile, Table};
+pub use scan::ScanFile;
+pub use table::Table;
 pub use writer::{ChangeState, Committed, KeyWrite, StoredKey, TableWriter};
+
+pub use crate::iceberg_fields::mapping::column_type;
 
 /// An error from reading or writing an Iceberg table.
 #[derive(Debug, thiserror::Error)]

@@ -84,6 +84,23 @@ impl State {
 }
 
 impl Table {
+    /// Returns the offsets that the table holds of each input: a topic's partition, or a named source.
+    ///
+    /// # Errors
+    /// Fails if the table's state is corrupt.
+    pub fn offsets(&self) -> Result<BTreeMap<String, CommittedOffsets>> {
+        self.state()?.offsets(OFFSETS_PREFIX)
+    }
+
+    /// Returns the offsets that inputs had before a rollback took rows of them away. If an input still has these
+    /// offsets, it is unknown which of its rows are left.
+    ///
+    /// # Errors
+    /// Fails if the table's state is corrupt.
+    pub fn lost_offsets(&self) -> Result<BTreeMap<String, CommittedOffsets>> {
+        self.state()?.offsets(LOST_PREFIX)
+    }
+
     /// Returns the state of the current snapshot.
     pub(super) fn state(&self) -> Result<State> {
         let metadata = self.metadata();

@@ -1,24 +1,16 @@
-//! A loaded table: its metadata, the offsets that it holds, and its files.
+//! A loaded table: its metadata and its manifests. The modules that work on a table add their own methods.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use crate::iceberg_spec::{
-    Content, DataFile, Literal, ManifestEntry, ManifestFile, Snapshot, Status, TableMetadata, Type,
-};
-use fault::{FailureReason, Fault, FaultKind};
+use fault::FailureReason;
 
 use super::catalog::{Catalog, Version};
-use super::data_reader::DataReader;
-use super::deletes::DeleteIndex;
-use super::file_name::Owner;
-use super::state::{LOST_PREFIX, OFFSETS_PREFIX};
-use super::{FileIo, Result, TableWriter, corrupt, unsupported};
-use crate::CommittedOffsets;
-
-/// The property that names the topic for which a table was created.
-pub(super) const TOPIC_PROPERTY: &str = "bareplane.topic";
+use super::file_name::{CommitTimes, FileName, Owner};
+use super::properties::TOPIC_PROPERTY;
+use super::{FileIo, Result, corrupt, now_ms, unsupported};
+use crate::iceberg_spec::{Content, ManifestEntry, ManifestFile, Snapshot, Status, TableMetadata};
 
 /// An Iceberg table, at the version that was last loaded or committed.
 pub struct Table {
@@ -34,15 +26,6 @@ pub(super) struct LiveFiles {
     /// The data files, oldest first.
     pub(super) data: Vec<ManifestEntry>,
     pub(super) deletes: Vec<ManifestEntry>,
-}
-
-/// A data file to be scanned.
-#[derive(Clone, Debug)]
-pub struct ScanFile {
-    /// The file, with its URI and metrics.
-    pub file: DataFile,
-    /// The positions of its deleted rows, in ascending order.
-    pub deleted_rows: Vec<u64>,
 }
 
 impl Table {
@@ -103,68 +86,12 @@ impl Table {
         }
     }
 
-    /// Returns the offsets that the table holds of each input: a topic's partition, or a named source.
-    ///
-    /// # Errors
-    /// Fails if the table's state is corrupt.
-    pub fn offsets(&self) -> Result<BTreeMap<String, CommittedOffsets>> {
-        self.state()?.offsets(OFFSETS_PREFIX)
-    }
-
-    /// Returns the offsets that inputs had before a rollback took rows of them away. If an input still has these
-    /// offsets, it is unknown which of its rows are left.
-    ///
-    /// # Errors
-    /// Fails if the table's state is corrupt.
-    pub fn lost_offsets(&self) -> Result<BTreeMap<String, CommittedOffsets>> {
-        self.state()?.offsets(LOST_PREFIX)
-    }
-
     /// Whether the table has no data file.
     ///
     /// # Errors
     /// Fails if the manifest list cannot be read.
     pub fn is_empty(&self) -> Result<bool> {
         Ok(self.current_manifests()?.iter().all(|manifest| manifest.live_file_count() == Some(0)))
-    }
-
-    /// Returns the columns by which the current snapshot is read. A rollback keeps the table's schema, so a column
-    /// whose type was changed in between has its values under its former field.
-    ///
-    /// # Errors
-    /// Fails if the table's state is corrupt.
-    pub fn readable_schema(&self) -> Result<crate::iceberg_spec::Schema> {
-        let mut schema = self.metadata().schema().clone();
-        for former in self.state()?.rollback.into_iter().flat_map(|rollback| rollback.replaced_fields) {
-            if let Some(field) = schema.fields.iter_mut().find(|field| field.name == former.name) {
-                *field = former;
-            }
-        }
-        Ok(schema)
-    }
-
-    /// Completes a rollback: rewrites the files whose columns have got a new field ID since, and stores the state of
-    /// the current snapshot in the properties. Returns the number of those files.
-    ///
-    /// # Errors
-    /// Fails if a file cannot be read or written.
-    pub fn complete_rollback(&mut self, target_bytes: u64) -> Result<u64> {
-        let Some(rollback) = self.state()?.rollback else { return Ok(0) };
-        if !rollback.replaced_fields.is_empty() {
-            let rewritten_files =
-                TableWriter::restore_columns(self.copy(), &rollback.replaced_fields, target_bytes)?;
-            return self.refresh().map(|()| rewritten_files);
-        }
-
-        self.commit_updates(|table| {
-            let state = table.state()?;
-            let updates = state
-                .rollback
-                .as_ref()
-                .map(|rollback| state.updates(table.metadata(), rollback.sequence_number));
-            Ok(updates.unwrap_or_default())
-        })?;
-        Ok(0)
     }
 
     /// Loads the current version.
@@ -238,50 +165,14 @@ impl Table {
         Ok(files)
     }
 
-    /// Returns the data files of the current snapshot with their deleted rows, oldest first.
-    ///
-    /// # Errors
-    /// Fails if a manifest or delete file cannot be read, or a file is of an unsupported kind.
-    pub fn scan(&self) -> Result<Vec<ScanFile>> {
-        let files = self.live_files()?;
-        let delete_index = DeleteIndex::new(&files.deletes)?;
-        let mut scan_files = Vec::new();
-        for entry in &files.data {
-            DataReader::check_format(&entry.file)?;
-            let deleted_rows = delete_index.positions(self.io(), entry)?;
-            scan_files.push(ScanFile { file: entry.file.clone(), deleted_rows });
+    /// Returns when a file's rows were committed. For the file of another engine, this may be a later time.
+    pub(super) fn commit_times(&self, entry: &ManifestEntry) -> CommitTimes {
+        if let Some(name) = FileName::parse(&entry.file.file_path) {
+            return name.commit_times.unwrap_or(CommitTimes::at(name.created_at_ms));
         }
-        Ok(scan_files)
-    }
 
-    /// Returns the highest value of the first timestamp column in these files, in microseconds since 1970.
-    pub fn latest_timestamp_us(&self, files: &[ScanFile]) -> Option<i64> {
-        let fields = &self.metadata().schema().fields;
-        let field =
-            fields.iter().find(|field| matches!(field.field_type, Type::Timestamp | Type::Timestamptz))?;
-        let upper_bound =
-            |scan: &ScanFile| Literal::from_bytes(scan.file.upper_bounds.get(&field.id)?, &field.field_type);
-        match files.iter().filter_map(upper_bound).max()? {
-            Literal::Long(micros) => Some(micros),
-            _ => None,
-        }
-    }
-
-    /// Checks that each live file exists, with the size and the row count of its manifest entry. Returns the
-    /// files, each with its problem if it has one.
-    ///
-    /// # Errors
-    /// Fails if a manifest cannot be read, or the storage is unavailable.
-    pub fn check(&self) -> Result<Vec<(DataFile, Option<String>)>> {
-        let LiveFiles { data, deletes } = self.live_files()?;
-        let check = |entry: ManifestEntry| {
-            let problem = match DataReader::open(self.io(), &entry.file) {
-                Ok(_) => None,
-                Err(error) if error.kind() == FaultKind::Invalid => Some(error.to_string()),
-                Err(error) => return Err(error),
-            };
-            Ok((entry.file, problem))
-        };
-        data.into_iter().chain(deletes).map(check).collect()
+        let snapshots = self.metadata().snapshots.iter();
+        let with_file = snapshots.filter(|snapshot| snapshot.sequence_number >= entry.sequence_number);
+        CommitTimes::at(with_file.map(|snapshot| snapshot.timestamp_ms).min().unwrap_or_else(now_ms))
     }
 }

@@ -25,15 +25,13 @@ use super::file_name::CommitTimes;
 use super::key_index::{KeyIndex, with_versions};
 use super::layout::Layout;
 use super::merge::{Merge, Merged, Projection};
+use super::properties::KEY_PROPERTY;
 use super::state::{
     CHANGES, DELETED_KEYS, LATEST_VERSION, LEGACY_TRUNCATE, LOST_PREFIX, OFFSETS_PREFIX, State,
 };
 use super::{Error, Result, Table, corrupt, deleted_keys, evolution, unsupported};
 use crate::cell::Cell;
 use crate::{ColumnType, CommittedOffsets, InvalidRow, NumberRange, Schema, SourceTypes, Widening};
-
-/// The property with the field IDs of a key that the schema cannot have, because its columns may be null.
-pub(super) const KEY_PROPERTY: &str = "bareplane.key";
 
 /// The property with the names of the columns that a source has declared as decimals. It may not do so in every run.
 const DECIMALS_PROPERTY: &str = "bareplane.declared-decimals";
@@ -328,7 +326,7 @@ impl TableWriter {
             [(&stored, replaced_fields(&self.base_schema, &self.layout)), (&self.staged, HashMap::new())]
         {
             let projection = Projection { table: &self.table, layout: &self.layout, replaced: &replaced };
-            for file in files.iter() {
+            for file in files {
                 projection.observe_numbers(file, index, &mut range)?;
             }
         }
@@ -410,7 +408,7 @@ impl TableWriter {
         self.start_files(&layout)?;
         if !replaced.is_empty() {
             let projection = Projection { table: &self.table, layout: &layout, replaced: &replaced };
-            for file in self.staged.iter() {
+            for file in &self.staged {
                 projection.copy(file, &[], &mut self.appended)?;
             }
             discard(self.table.io(), &std::mem::take(&mut self.staged));

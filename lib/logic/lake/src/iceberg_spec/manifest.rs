@@ -8,8 +8,9 @@ use serde_json::{Value as Json, json};
 use crate::iceberg_spec::avro::{
     self, Record, list_type, map_type, optional_field, record_type, required_field,
 };
+use crate::iceberg_spec::manifest_list::FieldSummary;
 use crate::iceberg_spec::{
-    Error, Literal, ManifestFile, PartitionSpec, Result, Schema, TableMetadata, Transform, Type,
+    Error, Literal, ManifestFile, PartitionSpec, Result, Schema, Snapshot, TableMetadata, Transform, Type,
 };
 
 /// What a file holds.
@@ -84,6 +85,52 @@ pub struct ManifestEntry {
     pub file_sequence_number: i64,
     /// The file.
     pub file: DataFile,
+}
+
+impl ManifestFile {
+    /// Summarizes a manifest that `snapshot` adds. `entries` must not be empty.
+    pub fn new(
+        manifest_path: String,
+        length: usize,
+        entries: &[ManifestEntry],
+        partition_types: &[Type],
+        snapshot: &Snapshot,
+    ) -> Self {
+        let mut file_counts = [0; 3];
+        let mut row_counts = [0; 3];
+        for entry in entries {
+            file_counts[entry.status as usize] += 1;
+            row_counts[entry.status as usize] += entry.file.record_count.cast_signed();
+        }
+
+        let summarize = |(index, value_type): (usize, &Type)| {
+            let values =
+                || entries.iter().map(move |entry| entry.file.partition.get(index).and_then(Option::as_ref));
+            FieldSummary {
+                contains_null: values().any(|value| value.is_none()),
+                contains_nan: Some(false),
+                lower_bound: values().flatten().min().map(|value| value.to_bytes(value_type)),
+                upper_bound: values().flatten().max().map(|value| value.to_bytes(value_type)),
+            }
+        };
+
+        let existing = entries.iter().filter(|entry| entry.status == Status::Existing);
+        Self {
+            manifest_path,
+            manifest_length: (length as u64).cast_signed(),
+            partition_spec_id: entries[0].file.spec_id,
+            has_deletes: entries[0].file.content != Content::Data,
+            sequence_number: snapshot.sequence_number,
+            min_sequence_number: existing
+                .map(|entry| entry.sequence_number)
+                .fold(snapshot.sequence_number, i64::min),
+            added_snapshot_id: snapshot.snapshot_id,
+            file_counts: Some(file_counts),
+            row_counts,
+            partitions: partition_types.iter().enumerate().map(summarize).collect(),
+            key_metadata: None,
+        }
+    }
 }
 
 /// Decodes a manifest.

@@ -3,7 +3,7 @@
 use apache_avro::types::Value;
 
 use crate::iceberg_spec::avro::{self, Record, list_type, optional_field, record_type, required_field};
-use crate::iceberg_spec::{Content, ManifestEntry, Result, Snapshot, Status, Type};
+use crate::iceberg_spec::{Result, Snapshot};
 
 /// A manifest, with the counts and partition ranges by which a scan can skip it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,60 +28,16 @@ pub struct ManifestFile {
 /// The range of one partition field's values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FieldSummary {
-    contains_null: bool,
-    contains_nan: Option<bool>,
-    lower_bound: Option<Vec<u8>>,
-    upper_bound: Option<Vec<u8>>,
+    pub(super) contains_null: bool,
+    pub(super) contains_nan: Option<bool>,
+    pub(super) lower_bound: Option<Vec<u8>>,
+    pub(super) upper_bound: Option<Vec<u8>>,
 }
 
-/// The prefixes of the counts, in the order of [`Status`].
+/// The prefixes of the counts, in the order of [`Status`](super::Status).
 const COUNT_NAMES: [&str; 3] = ["existing", "added", "deleted"];
 
 impl ManifestFile {
-    /// Summarizes a manifest that `snapshot` adds. `entries` must not be empty.
-    pub fn new(
-        manifest_path: String,
-        length: usize,
-        entries: &[ManifestEntry],
-        partition_types: &[Type],
-        snapshot: &Snapshot,
-    ) -> Self {
-        let mut file_counts = [0; 3];
-        let mut row_counts = [0; 3];
-        for entry in entries {
-            file_counts[entry.status as usize] += 1;
-            row_counts[entry.status as usize] += entry.file.record_count.cast_signed();
-        }
-
-        let summarize = |(index, value_type): (usize, &Type)| {
-            let values =
-                || entries.iter().map(move |entry| entry.file.partition.get(index).and_then(Option::as_ref));
-            FieldSummary {
-                contains_null: values().any(|value| value.is_none()),
-                contains_nan: Some(false),
-                lower_bound: values().flatten().min().map(|value| value.to_bytes(value_type)),
-                upper_bound: values().flatten().max().map(|value| value.to_bytes(value_type)),
-            }
-        };
-
-        let existing = entries.iter().filter(|entry| entry.status == Status::Existing);
-        Self {
-            manifest_path,
-            manifest_length: (length as u64).cast_signed(),
-            partition_spec_id: entries[0].file.spec_id,
-            has_deletes: entries[0].file.content != Content::Data,
-            sequence_number: snapshot.sequence_number,
-            min_sequence_number: existing
-                .map(|entry| entry.sequence_number)
-                .fold(snapshot.sequence_number, i64::min),
-            added_snapshot_id: snapshot.snapshot_id,
-            file_counts: Some(file_counts),
-            row_counts,
-            partitions: partition_types.iter().enumerate().map(summarize).collect(),
-            key_metadata: None,
-        }
-    }
-
     /// Returns the number of files that are part of the table; `None` if the manifest list does not tell.
     pub fn live_file_count(&self) -> Option<i64> {
         self.file_counts.map(|[existing, added, _]| i64::from(existing) + i64::from(added))

@@ -7,9 +7,13 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::UNIX_EPOCH;
 
-use super::{CreateOutcome, MAX_READ_BYTES};
+use aws::s3::CreateOutcome;
+
 use crate::Result;
 use crate::error::io_error;
+
+/// The maximum size of a file that is read into memory, such as a log entry.
+const MAX_READ_BYTES: u64 = 256 << 20;
 
 #[derive(Debug)]
 pub(super) struct LocalStore(pub(super) PathBuf);

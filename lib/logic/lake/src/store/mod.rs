@@ -14,7 +14,7 @@ use s3::S3Store;
 pub(crate) use aws::s3::CreateOutcome;
 pub use s3::S3Options;
 
-use crate::log::parse_entry_number;
+use crate::log_names::parse_entry_number;
 use crate::{Error, Result};
 
 /// The storage of a lake: a local directory or a prefix in an S3 bucket.
@@ -26,9 +26,6 @@ enum Backend {
     Local(LocalStore),
     S3(Box<S3Store>),
 }
-
-/// The maximum size of a file that is read into memory, such as a log entry.
-const MAX_READ_BYTES: u64 = 256 << 20;
 
 impl Store {
     /// Creates the store for `file:PATH` or `s3://BUCKET/PREFIX`. An S3 URL requires `options`.

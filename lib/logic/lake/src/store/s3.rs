@@ -9,7 +9,7 @@ use aws::s3::Bucket;
 use process::StopSignal;
 
 use crate::error::io_error;
-use crate::log::parse_entry_number;
+use crate::log_names::parse_entry_number;
 use crate::{Error, Result};
 
 /// Connection settings for an S3 bucket.

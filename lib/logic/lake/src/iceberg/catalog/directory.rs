@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::iceberg_spec::{TableMetadata, Update};
 
-use super::{Backend, Version, encode_metadata, parse_metadata};
+use super::backend::{Backend, Version, encode_metadata, parse_metadata};
 use crate::iceberg::file_io::{FileIo, normalize};
 use crate::iceberg::{Result, now_ms, unsupported};
 

@@ -8,7 +8,7 @@ use aws::ApiError;
 use fault::{FailureReason, Fault};
 use serde_json::{Value, json};
 
-use super::{Backend, Version, encode_metadata, parse_metadata};
+use super::backend::{Backend, Version, encode_metadata, parse_metadata};
 use crate::iceberg::file_io::FileIo;
 use crate::iceberg::file_name::Owner;
 use crate::iceberg::hive::hive_type;

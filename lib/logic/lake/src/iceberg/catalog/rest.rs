@@ -18,7 +18,7 @@ pub use session::{RestLogin, RestOptions};
 
 use self::credentials::{TableAccess, s3_credentials};
 use self::session::Session;
-use super::{Backend, Version};
+use super::backend::{Backend, Version};
 use crate::iceberg::file_io::{FileIo, S3Grant, normalize};
 use crate::iceberg::{Result, corrupt};
 

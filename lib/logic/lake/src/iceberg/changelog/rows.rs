@@ -9,8 +9,9 @@ use super::diff::{FileRows, Selection};
 use crate::ColumnType;
 use crate::cell::Cell;
 use crate::iceberg::data_reader::DataReader;
-use crate::iceberg::primitive::write_json;
-use crate::iceberg::{Result, column_type, corrupt, unsupported};
+use crate::iceberg::{Result, corrupt, unsupported};
+use crate::iceberg_fields::mapping::column_type;
+use crate::iceberg_fields::primitive::write_json;
 
 /// The values of one row.
 #[derive(Debug, Default)]

@@ -9,13 +9,9 @@ use crate::iceberg_spec::{Literal, ManifestEntry, PartitionField, PartitionSpec,
 
 use crate::iceberg::commit::Transaction;
 use crate::iceberg::deletes::DeleteIndex;
-use crate::iceberg::file_name::{CommitTimes, FileName};
+use crate::iceberg::properties::{KEY_PROPERTY, OPERATION};
 use crate::iceberg::state::CHANGES;
-use crate::iceberg::writer::KEY_PROPERTY;
-use crate::iceberg::{Result, Table, now_ms, unsupported};
-
-/// The key in the summary of a snapshot that removes rows for their age.
-pub(in crate::iceberg) const OPERATION: &str = "bareplane.operation";
+use crate::iceberg::{Result, Table, unsupported};
 
 /// The property with the age of the last expiry of rows, in milliseconds. Compaction keeps rows apart by it.
 const MAX_AGE: &str = "bareplane.expire-rows-ms";
@@ -148,17 +144,6 @@ impl Table {
             (Literal::Long(micros), _) => Some(micros / 1000 + 1),
             _ => None,
         }
-    }
-
-    /// Returns when a file's rows were committed. For the file of another engine, this may be a later time.
-    pub(in crate::iceberg) fn commit_times(&self, entry: &ManifestEntry) -> CommitTimes {
-        if let Some(name) = FileName::parse(&entry.file.file_path) {
-            return name.commit_times.unwrap_or(CommitTimes::at(name.created_at_ms));
-        }
-
-        let snapshots = self.metadata().snapshots.iter();
-        let with_file = snapshots.filter(|snapshot| snapshot.sequence_number >= entry.sequence_number);
-        CommitTimes::at(with_file.map(|snapshot| snapshot.timestamp_ms).min().unwrap_or_else(now_ms))
     }
 
     /// Splits files into the groups that can be merged without keeping their old rows much longer.

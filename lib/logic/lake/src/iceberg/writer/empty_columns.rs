@@ -6,9 +6,8 @@ use crate::iceberg_spec::DataFile;
 
 use super::TableWriter;
 use crate::SourceTypes;
-use crate::cell::Cell;
+use crate::cell::{Cell, fits};
 use crate::iceberg::Result;
-use crate::widen::fits;
 
 impl TableWriter {
     /// Returns the columns that a row's values do not fit, unless they are known to have other values.

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use crate::iceberg_spec::{Field, Type};
 
-use super::{KEY_PROPERTY, KeyFilter, TableWriter, cells_of};
-use crate::iceberg::layout::{Layout, column_type};
-use crate::iceberg::logical_type::assign_ids;
+use super::{KeyFilter, TableWriter, cells_of};
+use crate::iceberg::layout::Layout;
+use crate::iceberg::properties::KEY_PROPERTY;
 use crate::iceberg::{Result, TableDefinition, evolution};
+use crate::iceberg_fields::logical_type::assign_ids;
+use crate::iceberg_fields::mapping::column_type;
 
 impl TableWriter {
     /// Starts to replace the rows by those of [`Self::push`] or [`Self::append`], in bounded memory. The columns that
@@ -17,7 +19,7 @@ impl TableWriter {
     /// Fails if the definition is invalid.
     pub fn replace(&mut self, definition: &TableDefinition) -> Result<()> {
         let mut schema = self.layout.schema.clone();
-        for field in schema.fields.iter_mut() {
+        for field in &mut schema.fields {
             field.required = false;
         }
 

@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
 use super::credentials::Settings;
-use crate::iceberg::catalog::MAX_METADATA_BYTES;
+use crate::iceberg::catalog::backend::MAX_METADATA_BYTES;
 use crate::iceberg::{Error, Result, corrupt, unsupported};
 
 /// The connection settings of a REST catalog.

@@ -9,17 +9,17 @@ use ndjson::Value;
 use typed_json::{NANOS_PER_DAY, parse, write};
 use values::{number, time};
 
-use super::layout::column_type;
+use super::mapping::column_type;
 use crate::ColumnType;
 use crate::cell::Cell;
 
 /// Whether the cells of a type are text, although its stored values are not.
-pub(super) fn has_text_form(field_type: &Type) -> bool {
+pub(crate) fn has_text_form(field_type: &Type) -> bool {
     matches!(field_type, Type::Time | Type::Uuid | Type::Fixed(_) | Type::Binary)
 }
 
 /// Parses the text of a type that [`has_text_form`] to the number or the bytes that a file stores.
-pub(super) fn parse_text(text: &str, field_type: &Type) -> Result<Literal, String> {
+pub(crate) fn parse_text(text: &str, field_type: &Type) -> Result<Literal, String> {
     match field_type {
         Type::Time => parse::time(text)
             .filter(|nanos| (0..=NANOS_PER_DAY).contains(nanos) && nanos % 1000 == 0)
@@ -40,7 +40,7 @@ pub(super) fn parse_text(text: &str, field_type: &Type) -> Result<Literal, Strin
 }
 
 /// Returns the cell of a stored value or a partition value. Equal values get equal cells.
-pub(super) fn to_cell(value: Literal, field_type: &Type) -> Option<Cell<'static>> {
+pub(crate) fn to_cell(value: Literal, field_type: &Type) -> Option<Cell<'static>> {
     let mut json = Vec::new();
     match (value, field_type) {
         (Literal::Long(micros), Type::Time) => write::time(i128::from(micros) * 1000, &mut json),
@@ -62,7 +62,7 @@ pub(super) fn to_cell(value: Literal, field_type: &Type) -> Option<Cell<'static>
 }
 
 /// Parses a primitive value inside a nested one. It takes everything that [`write_json`] writes.
-pub(super) fn parse_json<'a>(value: Value<'a>, field: &Field) -> Result<Cell<'a>, String> {
+pub(crate) fn parse_json<'a>(value: Value<'a>, field: &Field) -> Result<Cell<'a>, String> {
     let expanded = match (value, &field.field_type) {
         (Value::Number(text), Type::Float) => {
             let float = text.parse::<f32>().ok().filter(|_| number::fits_float(text, true));
@@ -96,7 +96,7 @@ fn parse_expanded_year(text: &str) -> Option<i128> {
 }
 
 /// Appends the cell of a primitive field as JSON.
-pub(super) fn write_json(cell: &Cell, field: &Field, out: &mut Vec<u8>) -> Option<()> {
+pub(crate) fn write_json(cell: &Cell, field: &Field, out: &mut Vec<u8>) -> Option<()> {
     match (cell, &field.field_type) {
         (Cell::Null, _) => out.extend_from_slice(b"null"),
         (Cell::Bool(flag), _) => write::plain(flag, out),

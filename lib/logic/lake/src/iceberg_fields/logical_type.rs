@@ -10,9 +10,9 @@ use ndjson::Value;
 use serde_json::Value as Json;
 use typed_json::parse;
 
-use super::layout::{column_type, new_field};
+use super::mapping::{column_type, new_field};
 use super::shred::validate;
-use crate::schema::FieldStats;
+use crate::field_stats::FieldStats;
 use crate::{Column, ColumnType};
 
 /// Returns the field for a type in the form of `BAREPLANE_COLUMNS`. What Iceberg cannot express, such as a
@@ -62,7 +62,7 @@ pub(crate) fn can_store(declared: &Field, value: Value) -> bool {
 }
 
 /// Returns a nested field with the members and digits that a value needs; `None` if that does not make it fit.
-pub(super) fn widened(field: &Field, value: Value, declared: Option<&Field>) -> Option<Field> {
+pub(crate) fn widened(field: &Field, value: Value, declared: Option<&Field>) -> Option<Field> {
     let mut wider = field.clone();
     widen(&mut wider, value, declared);
     if validate(&wider, value).is_ok() { Some(wider) } else { None }
@@ -123,7 +123,7 @@ fn new_member(name: &str, value: Value, declared: Option<&Field>) -> Field {
 }
 
 /// Numbers the new fields, or all of them, after `last_id`. Siblings come before their children, as in catalogs.
-pub(super) fn assign_ids(fields: &mut [Field], should_replace: bool, last_id: &mut i32) {
+pub(crate) fn assign_ids(fields: &mut [Field], should_replace: bool, last_id: &mut i32) {
     for field in fields.iter_mut().filter(|field| should_replace || field.id == 0) {
         *last_id += 1;
         field.id = *last_id;

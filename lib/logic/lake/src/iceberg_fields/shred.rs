@@ -14,12 +14,12 @@ use crate::columns::RowGroupBuffer;
 type Result<T = ()> = std::result::Result<T, ValueError>;
 
 /// Checks that a JSON value fits a field.
-pub(super) fn validate(field: &Field, value: Value) -> Result {
+pub(crate) fn validate(field: &Field, value: Value) -> Result {
     Shredder { buffer: None, column: 0 }.value(field, value, Levels::default())
 }
 
 /// Appends a row with one cell for each of `fields`. After an error, the buffer must not be written.
-pub(super) fn push_row(fields: &[Field], cells: &[Cell], buffer: &mut RowGroupBuffer) -> Result {
+pub(crate) fn push_row(fields: &[Field], cells: &[Cell], buffer: &mut RowGroupBuffer) -> Result {
     buffer.rows += 1;
     let mut shredder = Shredder { buffer: Some(buffer), column: 0 };
     for (field, cell) in fields.iter().zip(cells) {
