@@ -7,7 +7,7 @@ use message::json_null;
 use records::Reject;
 use schema_registry::Encoders;
 use streaming_records::SourceColumns;
-use topic_messages::{Delivery, Partitioning, ProducerRecord, RecordPreparer, Settings};
+use topic_messages::{Delivery, InvalidMessage, Partitioning, ProducerRecord, RecordPreparer, Settings};
 
 use super::{Message, Sender};
 use crate::broker::Broker;
@@ -29,21 +29,26 @@ pub(crate) struct DeclaredTopic {
 pub(super) struct DeclaredLayout {
     topic: Rc<DeclaredTopic>,
     preparer: RecordPreparer,
+    /// The room that a message of the topic has for its key, value and headers.
+    max_record_bytes: usize,
 }
 
 impl DeclaredLayout {
     pub(super) fn new(topic: Rc<DeclaredTopic>, columns: &SourceColumns) -> Self {
         let header_bytes = serde_json::to_vec(columns).map_or(0, |header| header.len());
+        let max_record_bytes = topic.max_message_bytes.saturating_sub(ENVELOPE_BYTES + header_bytes);
+
         let settings = Settings {
             key_paths: topic.key.clone(),
             source_key: columns.key.clone(),
             key_text: None,
             headers: Vec::new(),
             partitioning: Partitioning::Key(topic.partitioner),
-            max_message_bytes: topic.max_message_bytes.saturating_sub(ENVELOPE_BYTES + header_bytes),
+            // `check_size` applies the limit, which here is the topic's and not an option.
+            max_message_bytes: usize::MAX,
             has_own_keys: false,
         };
-        Self { preparer: RecordPreparer::new(&settings, topic.partition_count), topic }
+        Self { preparer: RecordPreparer::new(&settings, topic.partition_count), topic, max_record_bytes }
     }
 
     pub(super) fn partition_count(&self) -> usize {
@@ -79,7 +84,7 @@ impl DeclaredLayout {
         json_nulls: Option<&[u8]>,
     ) -> cli::Result<Option<Reject>> {
         let mut record = ProducerRecord { value: Some(row.into()), ..ProducerRecord::default() };
-        match self.preparer.build(&mut record, &self.topic.encoders) {
+        match self.build(&mut record) {
             Ok(Delivery::Single) => sender.push(broker, Message { json_nulls, ..self.message(&record) })?,
             Ok(Delivery::KeyChange(for_old_key)) => {
                 sender.push(broker, self.message(&for_old_key))?;
@@ -90,14 +95,37 @@ impl DeclaredLayout {
                     sender.push(broker, Message { partition, ..self.message(&record) })?;
                 }
             }
-            Err(invalid) => {
-                let error = invalid.error.replace("--max-bytes", "the topic's max.message.bytes");
+            Err(InvalidMessage { field, error }) => {
                 let reject = Reject::new(sender.next.number, row, row.len() as u64);
-                return Ok(Some(Reject { field: invalid.field, error, ..reject }));
+                return Ok(Some(Reject { field, error, ..reject }));
             }
         }
 
         Ok(None)
+    }
+
+    /// Keys and encodes a record. Fails if the topic cannot take one of its messages.
+    fn build(&mut self, record: &mut ProducerRecord) -> Result<Delivery, InvalidMessage> {
+        let delivery = self.preparer.build(record, &self.topic.encoders)?;
+        if let Delivery::KeyChange(for_old_key) = &delivery {
+            self.check_size(for_old_key)?;
+        }
+        self.check_size(record)?;
+        Ok(delivery)
+    }
+
+    fn check_size(&self, record: &ProducerRecord) -> Result<(), InvalidMessage> {
+        let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+        let mut size_bytes = length(record.key.as_deref()) + length(record.value.as_deref());
+        for (name, value) in &record.headers {
+            size_bytes += name.len() + length(value.as_deref());
+        }
+
+        if size_bytes > self.max_record_bytes {
+            let reason = format!("{size_bytes} bytes are more than the topic's max.message.bytes");
+            return Err(InvalidMessage::new(reason));
+        }
+        Ok(())
     }
 
     fn message<'r>(&self, record: &'r ProducerRecord) -> Message<'r> {
