@@ -105,24 +105,31 @@ impl<'a> Run<'a> {
         source: Source,
         declared_topic: Option<Rc<DeclaredTopic>>,
     ) -> Self {
-        let one_table = job.source.zip(declared_topic);
+        let state = broker.state().source.clone();
+        let one_table = match (job.source, declared_topic) {
+            (Some(source), Some(topic)) => Some(OneTable::new(source, topic, broker.state())),
+            _ => None,
+        };
+
         Self {
             job,
             stop,
+            broker,
             source,
-            state: broker.state().source.clone(),
+            state,
             selection: Selection::empty(job.capture),
             tables: BTreeMap::new(),
             followed: Tables::new(),
-            one_table: one_table.map(|(source, topic)| OneTable::new(source, topic, broker.state())),
+            one_table,
             copying: None,
             reported_at: None,
             published_rows: 0,
             rejected_rows: 0,
-            broker,
         }
     }
 
+    /// Runs rounds until a signal arrives, or a bounded job has nothing left to do.
+    ///
     /// `lost` is the reason why the stored position in the log is of no use.
     pub(crate) fn run(&mut self, lost: Option<&str>) -> Result<(), Failure> {
         if self.one_table.is_some() {
@@ -130,15 +137,15 @@ impl<'a> Run<'a> {
         } else {
             self.open_tables(lost)?;
         }
-
         self.open_log(lost.is_some())?;
 
         let goal = if self.job.is_bounded { Goal::End } else { Goal::Arrived };
-        let mut listed_at = None::<Instant>;
+        let mut listed_at: Option<Instant> = None;
         while !self.stop.is_requested() {
             let started_at = Instant::now();
             self.broker.refresh()?;
             let is_caught_up = self.read_log(goal)?;
+
             if listed_at.is_none_or(|time| time.elapsed() >= CATALOG_INTERVAL) {
                 self.check_catalog()?;
                 listed_at = Some(Instant::now());
@@ -147,6 +154,7 @@ impl<'a> Run<'a> {
             let has_judged = self.judge_suspects()?;
             let has_copied = self.work_on_snapshots()?;
             let is_polling = self.work_on_cursor()?;
+
             let is_busy = has_judged || has_copied || is_polling || !is_caught_up;
             let is_finished = self.job.is_bounded && !is_busy;
             self.commit(is_busy, is_finished)?;
@@ -155,12 +163,17 @@ impl<'a> Run<'a> {
                 return Ok(());
             }
             if !is_busy {
-                let round = Duration::from_millis(self.tables.len() as u64).clamp(MIN_ROUND, MAX_ROUND);
-                self.stop.sleep(round.saturating_sub(started_at.elapsed()));
+                self.wait_for_next_round(started_at);
             }
         }
 
         Err(Error::unavailable(&self.source.context, self.stop.reason()).into())
+    }
+
+    fn wait_for_next_round(&self, started_at: Instant) {
+        // A round takes a millisecond for each table.
+        let round = Duration::from_millis(self.tables.len() as u64).clamp(MIN_ROUND, MAX_ROUND);
+        self.stop.sleep(round.saturating_sub(started_at.elapsed()));
     }
 
     fn rules(&self, table: &str) -> &'a TableRules {
@@ -171,9 +184,12 @@ impl<'a> Run<'a> {
         self.tables.entry(name.to_owned()).or_default()
     }
 
+    /// Resumes the log at the stored position, or else starts it at a new one.
     fn open_log(&mut self, is_lost: bool) -> Result<(), Failure> {
         let Some(log) = &mut self.source.log else {
-            if self.state.retained_bytes.take().is_some() {
+            let had_slot = self.state.retained_bytes.is_some();
+            if had_slot {
+                self.state.retained_bytes = None;
                 cli::warn(
                     "the replication slot is no longer read: drop it, or it keeps the database's log for ever",
                 );
@@ -185,12 +201,16 @@ impl<'a> Run<'a> {
             && position.at.is_some()
             && !is_lost
         {
-            return Ok(log.resume(position, &mut self.followed)?);
+            log.resume(position, &mut self.followed)?;
+            return Ok(());
         }
 
-        self.state.log = Some(log.claim(self.state.log.as_ref())?);
+        // The claim is stored before the log is started, so that a run that is killed in between finds it again.
+        let claim = log.claim(self.state.log.as_ref())?;
+        self.state.log = Some(claim);
         self.save_tables()?;
         self.save_source()?;
+
         if let Some(log) = &mut self.source.log {
             log.start()?;
         }
@@ -224,8 +244,15 @@ impl<'a> Run<'a> {
     fn read_log_to_end(&mut self) -> Result<(), Failure> {
         // The first end may be one that an earlier read has set.
         for _ in 0..2 {
-            while !self.read_log(Goal::End)? {
-                if self.source.log.as_ref().is_some_and(|log| log.needs_confirmation()) {
+            loop {
+                let is_caught_up = self.read_log(Goal::End)?;
+                if is_caught_up {
+                    break;
+                }
+
+                if let Some(log) = &self.source.log
+                    && log.needs_confirmation()
+                {
                     self.commit(true, false)?;
                 }
             }
@@ -236,7 +263,9 @@ impl<'a> Run<'a> {
     /// Stops reading a table. Returns its phase, for the caller to change.
     fn suspend(&mut self, name: &str) -> &mut Phase {
         self.followed.remove(name);
-        self.copying.take_if(|table| table == name);
+        if self.copying.as_deref() == Some(name) {
+            self.copying = None;
+        }
 
         let table = self.table(name);
         table.snapshot = None;
@@ -246,14 +275,14 @@ impl<'a> Run<'a> {
     /// Stops reading a table until its next snapshot. Fails if that needs a request, and there is none.
     fn require_snapshot(&mut self, name: &str, reason: &str) -> cli::Result<()> {
         let state = &self.tables[name].state;
-        let is_allowed = self.job.may_repeat_snapshot()
-            || state.phase.snapshot_reason().is_some()
-            || self.request(name) != state.request;
+        let is_already_required = state.phase.snapshot_reason().is_some();
+        let is_requested = self.request(name) != state.request;
+        let is_allowed = self.job.may_repeat_snapshot() || is_already_required || is_requested;
         if !is_allowed {
             let command = self.job.resnapshot_command(name);
-            return Err(Error::invalid(format!("following {name}"), reason).hint(format!(
-                "this publishes all rows again, which a window or a query counts again: {command}"
-            )));
+            let hint =
+                format!("this publishes all rows again, which a window or a query counts again: {command}");
+            return Err(Error::invalid(format!("following {name}"), reason).hint(hint));
         }
 
         self.suspend(name).require_snapshot(reason);
@@ -265,7 +294,9 @@ impl<'a> Run<'a> {
         if self.stop.is_requested() || self.one_table.is_some() {
             return Err(error);
         }
-        let problem = Problem::from_error(&error, self.table(name).state.phase.problem());
+
+        let earlier_problem = self.table(name).state.phase.problem();
+        let problem = Problem::from_error(&error, earlier_problem);
         self.stop_table(name, problem)
     }
 
@@ -277,7 +308,8 @@ impl<'a> Run<'a> {
 
         let is_bounded = self.job.is_bounded;
         let phase = self.suspend(name);
-        if is_bounded || phase.problem() != Some(&problem) {
+        let is_new_problem = phase.problem() != Some(&problem);
+        if is_bounded || is_new_problem {
             cli::warn_with_hint(format!("{name} is stopped: {}", problem.message), fix);
         }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use capture_stream::{Decision, Entry, Phase, Problem, Selection, TableState, now_ms};
+use capture_stream::{Decision, Entry, Phase, Selection, TableState, now_ms};
 use cleaner::ColumnTrace;
 use cli::{Context, Error};
 use database::capture::Followed;
@@ -17,14 +17,16 @@ const DROPPED_TABLE_RETENTION_MS: u64 = 7 * 86_400_000;
 const CHANGED_DOCUMENT: &str = "the document has changed";
 
 impl Run<'_> {
+    /// Returns a hash of the document's settings for a table.
     fn settings(&self, name: &str) -> cli::Result<String> {
-        let settings =
-            serde_json::to_vec(&(self.rules(name), &self.job.capture.prefix)).invalid("reading the rules")?;
-        Ok(files::sha256_hex(&settings)[..16].to_owned())
+        let settings = (self.rules(name), &self.job.capture.prefix);
+        let json = serde_json::to_vec(&settings).invalid("reading the rules")?;
+        Ok(files::sha256_hex(&json)[..16].to_owned())
     }
 
     pub(super) fn new_table(&self, name: &str, state: TableState) -> cli::Result<Table> {
-        Ok(Table { state, settings: self.settings(name)?, ..Table::default() })
+        let settings = self.settings(name)?;
+        Ok(Table { state, settings, ..Table::default() })
     }
 
     /// Compares the document with the relations, and reports the entries that have begun to match nothing.
@@ -35,9 +37,10 @@ impl Run<'_> {
             .source
             .select(relations, |relations| Selection::new(capture, relations, &self.state.hidden, tables));
 
-        for entry in selection.unmatched.iter().filter(|entry| !self.selection.unmatched.contains(entry)) {
-            let Problem { message, fix, .. } = entry;
-            cli::warn_with_hint(message, fix.as_deref().unwrap_or_default());
+        for problem in &selection.unmatched {
+            if !self.selection.unmatched.contains(problem) {
+                cli::warn_with_hint(&problem.message, problem.fix.as_deref().unwrap_or_default());
+            }
         }
 
         self.state.hidden.clone_from(&selection.hidden);
@@ -46,26 +49,33 @@ impl Run<'_> {
 
     /// Continues the tables of a capture's state. `lost` is the reason why none can be continued.
     pub(super) fn open_tables(&mut self, lost: Option<&str>) -> cli::Result<()> {
-        self.select(self.source.relations().context(&self.source.context)?);
+        let relations = self.source.relations().context(&self.source.context)?;
+        self.select(relations);
+
         for (name, state) in self.broker.state().tables.clone() {
-            let table = Table { saved: Some(state.clone()), ..self.new_table(&name, state)? };
+            let mut table = self.new_table(&name, state.clone())?;
+            table.saved = Some(state);
             self.tables.insert(name.clone(), table);
             self.restore_table(&name, lost)?;
         }
+
         self.restore_topics()
     }
 
+    /// Continues a table in its stored phase, or requires a snapshot if that is not possible.
     pub(super) fn restore_table(&mut self, name: &str, lost: Option<&str>) -> cli::Result<()> {
         let Table { state, settings, .. } = &self.tables[name];
         match state.phase.clone() {
             Phase::Copying { reason, partial, .. } => {
                 let may_continue = lost.is_none() && self.is_selected(name);
-                let is_restored = match partial {
-                    Some(partial) if may_continue && partial.settings == *settings => {
-                        self.restore_snapshot(name, *partial)?
-                    }
-                    _ => false,
-                };
+                let mut is_restored = false;
+                if may_continue
+                    && let Some(partial) = partial
+                    && partial.settings == *settings
+                {
+                    is_restored = self.restore_snapshot(name, *partial)?;
+                }
+
                 if !is_restored {
                     self.require_snapshot(name, &reason)?;
                 }
@@ -107,15 +117,19 @@ impl Run<'_> {
         let is_followed = state.phase.bookmark().is_some();
 
         // A table that the log cannot follow has a note that says why.
-        let has_new_mode =
-            if self.source.log.is_some() { !is_followed && state.notes.is_empty() } else { is_followed };
+        let should_be_followed = self.source.log.is_some() && state.notes.is_empty();
+        let needs_log = should_be_followed && !is_followed;
+        let has_lost_log = is_followed && self.source.log.is_none();
+
         let has_changed = state.settings != *settings
-            || has_new_mode
+            || needs_log
+            || has_lost_log
             || !self.is_selected(name)
             || ColumnTrace::check(self.rules(name), &state.columns, &state.columns).is_err();
         if has_changed { Some(CHANGED_DOCUMENT) } else { None }
     }
 
+    /// Continues a table that the last run has followed in the log.
     fn follow_again(&mut self, name: &str, bookmark: Bookmark) -> cli::Result<()> {
         let state = &self.tables[name].state;
         let Some(position) = self.state.positions.get(&state.topic) else {
@@ -144,8 +158,10 @@ impl Run<'_> {
         let existing = self.broker.topic_names()?;
         let is_missing = |name: &&String| !existing.contains(&self.tables[*name].state.topic);
         let missing: Vec<_> = self.followed.keys().filter(is_missing).cloned().collect();
+
         for name in missing {
-            if let Err(error) = self.broker.create_topic(&self.tables[&name].state.topic) {
+            let topic = &self.tables[&name].state.topic;
+            if let Err(error) = self.broker.create_topic(topic) {
                 self.fail_table(&name, error)?;
             }
         }
@@ -160,6 +176,7 @@ impl Run<'_> {
             .count()
     }
 
+    /// Reads the database's catalog, and adds, suspends and retires tables by it.
     pub(super) fn check_catalog(&mut self) -> Result<(), Failure> {
         self.check_hash_keys()?;
         if self.one_table.is_some() && self.source.log.is_none() {
@@ -169,7 +186,8 @@ impl Run<'_> {
         let relations = self.source.check_catalog(&mut self.followed)?;
         self.check_standstill()?;
         if self.one_table.is_some() {
-            return Ok(self.publish_changes()?);
+            self.publish_changes()?;
+            return Ok(());
         }
 
         self.select(relations);
@@ -184,14 +202,12 @@ impl Run<'_> {
         self.publish_changes()?;
         self.apply_decisions()?;
 
-        for name in self.tables.keys().cloned().collect::<Vec<_>>() {
-            let state = &mut self.table(&name).state;
-            if !existing.contains(&name) {
+        let names: Vec<_> = self.tables.keys().cloned().collect();
+        for name in names {
+            if existing.contains(&name) {
+                self.revive_if_dropped(&name);
+            } else {
                 self.retire(&name)?;
-            } else if state.phase.is_dropped() {
-                let reason = if state.is_left_over { CHANGED_DOCUMENT } else { "it was created again" };
-                state.phase = Phase::NeedsSnapshot { reason: reason.to_owned() };
-                state.is_left_over = false;
             }
         }
 
@@ -200,16 +216,36 @@ impl Run<'_> {
                 .hint("db-extract --describe tables lists them")
                 .into());
         }
-        Ok(self.restore_topics()?)
+
+        self.restore_topics()?;
+        Ok(())
     }
 
+    /// Gives a new snapshot to a table that was retired, and is selected again.
+    fn revive_if_dropped(&mut self, name: &str) {
+        let state = &mut self.table(name).state;
+        if !state.phase.is_dropped() {
+            return;
+        }
+
+        let reason = if state.is_left_over { CHANGED_DOCUMENT } else { "it was created again" };
+        state.phase = Phase::NeedsSnapshot { reason: reason.to_owned() };
+        state.is_left_over = false;
+    }
+
+    /// Stores why the log stands still, if it does, and the time at which that was first seen.
     fn check_standstill(&mut self) -> database::Result<()> {
         let Some(log) = &mut self.source.log else {
             self.state.standstill = None;
             return Ok(());
         };
-        let since_ms = self.state.standstill.as_ref().map_or_else(now_ms, |(since_ms, _)| *since_ms);
-        self.state.standstill = log.find_standstill()?.map(|reason| (since_ms, reason));
+
+        let since_ms = match &self.state.standstill {
+            Some((since_ms, _)) => *since_ms,
+            None => now_ms(),
+        };
+        let reason = log.find_standstill()?;
+        self.state.standstill = reason.map(|reason| (since_ms, reason));
         Ok(())
     }
 
@@ -224,18 +260,24 @@ impl Run<'_> {
                     self.table(&name).settings = settings;
                 }
             } else if !matches!(decision, Decision::LeaveOut(_)) {
-                let phase = if is_first_run {
-                    Phase::NeedsSnapshot { reason: "it is new".to_owned() }
-                } else {
-                    Phase::New { problem: None }
-                };
-                // A request for an earlier table of this name approves nothing.
-                let state = TableState { phase, request: self.request(&name), ..TableState::default() };
-                let table = self.new_table(&name, state)?;
-                self.tables.insert(name, table);
+                self.add_table(name, is_first_run)?;
             }
         }
 
+        Ok(())
+    }
+
+    fn add_table(&mut self, name: String, is_first_run: bool) -> cli::Result<()> {
+        let phase = if is_first_run {
+            Phase::NeedsSnapshot { reason: "it is new".to_owned() }
+        } else {
+            Phase::New { problem: None }
+        };
+
+        // A request for an earlier table of this name approves nothing.
+        let state = TableState { phase, request: self.request(&name), ..TableState::default() };
+        let table = self.new_table(&name, state)?;
+        self.tables.insert(name, table);
         Ok(())
     }
 
@@ -243,40 +285,49 @@ impl Run<'_> {
     fn retire(&mut self, name: &str) -> cli::Result<()> {
         let phase = self.suspend(name);
         let at_ms = if let Phase::Dropped { at_ms, .. } = phase { *at_ms } else { now_ms() };
+        // The problem stays for now, so that `stop_table` does not report it again.
         *phase = Phase::Dropped { at_ms, problem: phase.problem().cloned() };
 
-        let topic = self.tables[name].state.topic.clone();
-        let is_remembered = self.job.capture.may_include(name)
-            && !topic.is_empty()
-            && now_ms().saturating_sub(at_ms) < DROPPED_TABLE_RETENTION_MS;
         let decision = self.selection.tables.get(name).cloned();
-        match decision {
-            Some(Decision::Missing(problem)) => return self.stop_table(name, problem),
-            None if is_remembered => {
-                self.table(name).state.phase = Phase::Dropped { at_ms, problem: None };
-                return Ok(());
-            }
-            _ => {}
+        if let Some(Decision::Missing(problem)) = decision {
+            return self.stop_table(name, problem);
         }
 
-        if !self.tables[name].state.is_left_over
-            && let Some(Err(error)) = self.source.log.as_mut().map(|log| log.release(name))
-        {
-            cli::warn(format!("{name} stays in the publication: {error}"));
+        // A table that the database has dropped keeps its topic for a while.
+        let topic = self.tables[name].state.topic.clone();
+        let is_deselected = decision.is_some() || !self.job.capture.may_include(name);
+        let is_recent = now_ms().saturating_sub(at_ms) < DROPPED_TABLE_RETENTION_MS;
+        if !is_deselected && !topic.is_empty() && is_recent {
+            self.table(name).state.phase = Phase::Dropped { at_ms, problem: None };
+            return Ok(());
         }
 
+        if !self.tables[name].state.is_left_over {
+            self.release(name);
+        }
         self.state.positions.remove(&topic);
 
-        let is_deselected = decision.is_some() || !self.job.capture.may_include(name);
-        if is_deselected && self.broker.topic_names()?.contains(&topic) {
-            let table = self.table(name);
-            table.publisher = None;
-            table.state.is_left_over = true;
-            table.state.phase = Phase::Dropped { at_ms, problem: None };
-            return Ok(());
+        // A table that the document no longer has is left over for as long as its topic exists.
+        if is_deselected {
+            let topics = self.broker.topic_names()?;
+            if topics.contains(&topic) {
+                let table = self.table(name);
+                table.publisher = None;
+                table.state.is_left_over = true;
+                table.state.phase = Phase::Dropped { at_ms, problem: None };
+                return Ok(());
+            }
         }
 
         self.tables.remove(name);
         self.broker.put(&Entry::Table(name.to_owned(), None))
+    }
+
+    /// Takes a table out of the publication. A failure is only a warning.
+    fn release(&mut self, name: &str) {
+        let Some(log) = &mut self.source.log else { return };
+        if let Err(error) = log.release(name) {
+            cli::warn(format!("{name} stays in the publication: {error}"));
+        }
     }
 }

@@ -72,9 +72,9 @@ fn read_partition(messages: &[Message]) -> (Option<u64>, Rows) {
 
 /// The sinks of a capture take a missing number for a lost message.
 pub(super) fn assert_no_number_is_missing(cluster: &Cluster, context: &str) {
-    for pair in cluster.partitions[0].windows(2) {
-        let (earlier_snapshot, earlier_number, _) = marks(&pair[0]);
-        let (snapshot, number, _) = marks(&pair[1]);
+    for [earlier, message] in cluster.partitions[0].array_windows() {
+        let (earlier_snapshot, earlier_number, _) = marks(earlier);
+        let (snapshot, number, _) = marks(message);
         let expected = if snapshot == earlier_snapshot { earlier_number + 1 } else { 0 };
         assert_eq!(number, expected, "{context}");
     }
