@@ -325,7 +325,7 @@ struct Args {
     #[command(flatten)]
     brokers: kafka_options::BrokerArgs,
     #[command(flatten)]
-    place: StorageArgs,
+    storage: StorageArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
     #[command(flatten)]
@@ -374,17 +374,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = Job::from_args(args)?;
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.context("catching signals")?);
-    let spool_dir = args.place.spool.clone().unwrap_or_else(std::env::temp_dir);
-    let access = Access { aws: &args.place.aws, catalog: &args.catalog, spool_dir, stop: &stop };
+
+    let spool_dir = args.storage.spool.clone().unwrap_or_else(std::env::temp_dir);
+    let access = Access { aws: &args.storage.aws, catalog: &args.catalog, spool_dir, stop: &stop };
     let catalog = access.open_catalog(&job.location)?;
 
     if !args.check
         && let RowSource::Lake(url) = &args.input
     {
-        let lake = access.open_parquet(url)?;
-        let mut loader = Loader::new(RunState::new(&job, args, &stop, out)?, catalog, None, args);
-        let result = loader.convert(&lake, url, args.topic.as_ref().map(|topic| &*topic.0));
-        return loader.run().finish(result, args);
+        return convert(&job, url, &access, catalog, args, out);
     }
 
     let parquet_lake = ParquetLake::find(&job, args, &access)?;
@@ -400,7 +398,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if job.has_capture() {
             return capture::run(job, &step, &access, args, out);
         }
-        if args.input == RowSource::Topics(Vec::new()) && !step.0.copied_results(&step.1).is_empty() {
+
+        let (pipeline, sink) = &step;
+        let reads_step_topics = args.input == RowSource::Topics(Vec::new());
+        if reads_step_topics && !pipeline.copied_results(sink).is_empty() {
             return results::run(job, &step, &access, args, out);
         }
     }
@@ -412,29 +413,60 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return iceberg::maintain::maintain(&job, &catalog, args, &stop, out);
     }
 
-    let mut loader = Loader::new(RunState::new(&job, args, &stop, out)?, catalog, parquet_lake, args);
+    let state = RunState::new(&job, args, &stop, out)?;
+    let mut loader = Loader::new(state, catalog, parquet_lake, args);
     load(&mut loader, args, &stop)
+}
+
+/// Copies the topics of the Parquet lake at `url` into tables.
+fn convert(
+    job: &Job,
+    url: &str,
+    access: &Access,
+    catalog: Catalog,
+    args: &Args,
+    out: &mut Out,
+) -> cli::Result {
+    let lake = access.open_parquet(url)?;
+    let state = RunState::new(job, args, access.stop, out)?;
+    let mut loader = Loader::new(state, catalog, None, args);
+
+    let only_topic = args.topic.as_ref().map(|topic| topic.0.as_str());
+    let result = loader.convert(&lake, url, only_topic);
+    loader.run().finish(result, args)
 }
 
 /// Returns the topics that the run works on; none if those are all.
 fn selected_topics<'a>(job: &'a Job, args: &'a Args) -> &'a [String] {
-    match (&job.topic, &args.input, &args.topic) {
-        (Some(topic), _, _) => std::slice::from_ref(topic),
-        (None, RowSource::Topics(topics), _) if !topics.is_empty() => topics,
-        (None, _, Some(topic)) if args.is_maintenance() => std::slice::from_ref(&topic.0),
-        _ => &job.topics,
+    if let Some(topic) = &job.topic {
+        return std::slice::from_ref(topic);
     }
+    if let RowSource::Topics(topics) = &args.input
+        && !topics.is_empty()
+    {
+        return topics;
+    }
+    if args.is_maintenance()
+        && let Some(topic) = &args.topic
+    {
+        return std::slice::from_ref(&topic.0);
+    }
+    &job.topics
 }
 
 /// Checks the tables. Those of a step need not exist before its topics have had a row.
 fn check(job: &Job, catalog: &Catalog, args: &Args, out: &mut Out) -> cli::Result {
     let result = iceberg::maintain::check(job, catalog, args, out);
+
     #[cfg(not(minimal_build))]
-    if result.as_ref().is_err_and(|error| error.status() == 2) && topics::are_unused(job, args) == Some(true)
+    if let Err(error) = &result
+        && error.status() == 2
+        && topics::are_unused(job, args) == Some(true)
     {
         cli::info("nothing to check: the step's topics have had no row yet");
         return Ok(cli::Answer::Yes);
     }
+
     result
 }
 

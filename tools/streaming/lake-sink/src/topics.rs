@@ -39,51 +39,47 @@ pub(crate) fn load(
 ) -> cli::Result<()> {
     let job = loader.run().job;
     let context = format!("reading {}", args.input);
-    let stop_signal = Arc::clone(stop);
     let plain_connection = args.brokers.connection(job.kafka.as_ref())?;
     if let Some((pipeline, sink)) = &job.step {
-        // The commit after a signal still needs its bad rows delivered.
-        loader.run().reject_topics =
-            Some((RejectProducer::new(pipeline, sink.name()), plain_connection.clone()));
+        // The commit after a signal still needs its bad rows delivered, so this connection ignores signals.
+        let producer = RejectProducer::new(pipeline, sink.name());
+        loader.run().reject_topics = Some((producer, plain_connection.clone()));
         loader.run().fitter.may_substitute = true;
     }
 
+    let stop_signal = Arc::clone(stop);
     let connection = plain_connection.with_stop_check(move || stop_signal.is_requested());
     let cluster = connection.cluster().map_err(map_kafka_error(&context))?;
     let reader = TopicReader { topics, args, connection: &connection, cluster, stop, context: &context };
     let (consumer, assignment) = reader.connect(loader)?;
+    let decoder = MessageDecoder::new(job, args, stop)?;
+
     let mut session = Session {
         reader: &reader,
         consumer: &consumer,
         assignment,
-        decoder: MessageDecoder::new(job, args, stop)?,
+        decoder,
         expected_fields: job.expected_fields(false),
         message_number: 0,
         received_at: Instant::now(),
     };
-
     let result = session.consume(loader);
     loader.commit_on_invalid(result)?;
 
     let is_interrupted = stop.is_requested();
-    loader.commit_all(if is_interrupted { CommitTrigger::Early } else { CommitTrigger::End })?;
+    let trigger = if is_interrupted { CommitTrigger::Early } else { CommitTrigger::End };
+    loader.commit_all(trigger)?;
     loader.run().sync_rejects()?;
     loader.run().counts.forget_uncommitted();
 
     let assignment = session.assignment;
     report_unloaded(&assignment);
+    reader.publish_last_offsets(loader, consumer, &assignment)?;
 
-    if reader.joined_group().is_some() {
-        publish_offsets(loader, &consumer, &assignment)?;
-        consumer.leave();
-    } else if let Some(group) = &args.group {
-        let committer = Consumer::assigned(&connection, Some(group), Isolation::Committed, &BTreeMap::new());
-        publish_offsets(loader, &committer.map_err(map_kafka_error(&context))?, &assignment)?;
-    }
+    // A signal is the normal end of a run without `--until`.
     if is_interrupted && (args.until.is_some() || stop.is_timed_out()) {
         return Err(Error::unavailable(context, format!("{}; what was read is in the lake", stop.reason())));
     }
-
     Ok(())
 }
 
@@ -91,19 +87,24 @@ pub(crate) fn load(
 /// no rows, which is known once the step has read them.
 pub(crate) fn are_unused(job: &Job, args: &Args) -> Option<bool> {
     let (pipeline, sink) = job.step.as_ref()?;
-    let connection = args.brokers.connection(Some(job.kafka.as_ref()?)).ok()?;
+    let kafka = job.kafka.as_ref()?;
+    let connection = args.brokers.connection(Some(kafka)).ok()?;
     let cluster = connection.timeout(Duration::from_secs(5)).cluster().ok()?;
 
     for topic in &job.topics {
         let partitions = cluster.topic(topic).ok()?.topic_partitions();
-        let mut read = BTreeMap::new();
-        if job.plan(topic).has_marks {
-            read = cluster.committed(&pipeline.sink_group(sink), &partitions).ok()?;
-        }
+        let committed = if job.plan(topic).has_marks {
+            cluster.committed(&pipeline.sink_group(sink), &partitions).ok()?
+        } else {
+            BTreeMap::new()
+        };
 
         let ends = cluster.end_offsets(&partitions).ok()?;
-        if ends.iter().any(|(partition, end)| *end > read.get(partition).map_or(0, |read| read.offset)) {
-            return Some(false);
+        for (partition, end) in ends {
+            let read_until = committed.get(&partition).map_or(0, |committed| committed.offset);
+            if end > read_until {
+                return Some(false);
+            }
         }
     }
 
@@ -133,27 +134,28 @@ fn publish_offsets(loader: &mut Loader, consumer: &Consumer, assignment: &Assign
     let mut has_rejects = false;
     for (partition, state) in &assignment.partitions {
         let mut metadata = String::new();
+        // The first partition carries the count of the whole topic.
         if partition.partition == 0 && loader.run().has_reject_topics() {
-            let rejected =
-                loader.rejected_rows(&partition.topic, assignment.topics[&partition.topic].is_shared)?;
+            let is_shared = assignment.topics[&partition.topic].is_shared;
+            let rejected = loader.rejected_rows(&partition.topic, is_shared)?;
             has_rejects |= rejected > 0;
             metadata = serde_json::json!({"rejected": rejected}).to_string();
         }
+
         let offset = assignment.deferred_from(partition).unwrap_or(state.next_offset);
         offsets.insert(partition.clone(), CommittedOffset { offset, metadata });
     }
 
+    let Err(error) = consumer.commit(&offsets) else { return Ok(()) };
+
     let is_bounded = assignment.partitions.values().any(|state| state.end_offset.is_some());
-    match consumer.commit(&offsets) {
-        Err(error) if has_rejects && is_bounded => {
-            Err(Error::unavailable("reporting the rejected rows", error))
-        }
-        Ok(()) | Err(kafka::Error::Rebalanced) => Ok(()),
-        Err(error) => {
-            cli::warn(format!("publishing the lag: {error}"));
-            Ok(())
-        }
+    if has_rejects && is_bounded {
+        return Err(Error::unavailable("reporting the rejected rows", error));
     }
+    if !matches!(error, kafka::Error::Rebalanced) {
+        cli::warn(format!("publishing the lag: {error}"));
+    }
+    Ok(())
 }
 
 /// The settings and clients of a run.
@@ -172,18 +174,59 @@ impl TopicReader<'_> {
         if self.args.until.is_none() { self.args.group.as_deref() } else { None }
     }
 
+    /// Creates the consumer. A member of a group starts without partitions.
     fn connect(&self, loader: &mut Loader) -> cli::Result<(Consumer, Assignment)> {
         let Some(group) = self.joined_group() else {
             let assignment = self.resume(loader, None)?;
-            let consumer =
-                Consumer::assigned(self.connection, None, Isolation::Committed, &assignment.unread_offsets());
-            return Ok((consumer.map_err(map_kafka_error(self.context))?, assignment));
+            let offsets = assignment.unread_offsets();
+            let consumer = Consumer::assigned(self.connection, None, Isolation::Committed, &offsets)
+                .map_err(map_kafka_error(self.context))?;
+            return Ok((consumer, assignment));
         };
 
-        let names: Vec<_> = self.topics.iter().map(String::as_str).collect();
         let assignment = self.resume(loader, Some(&[]))?;
-        let consumer = Consumer::subscribed(self.connection, group, None, Isolation::Committed, &names);
-        Ok((consumer.map_err(map_kafka_error(self.context))?, assignment))
+        let names: Vec<_> = self.topics.iter().map(String::as_str).collect();
+        let consumer = Consumer::subscribed(self.connection, group, None, Isolation::Committed, &names)
+            .map_err(map_kafka_error(self.context))?;
+        Ok((consumer, assignment))
+    }
+
+    /// Returns the error for a partition that has lost the start of its snapshot, unless the job accepts gaps.
+    fn missed_start_error(&self, job: &Job, partition: &TopicPartition) -> Option<Error> {
+        if job.accepts_gaps {
+            return None;
+        }
+
+        let reason = format!(
+            "{partition}: the first messages of the last snapshot were deleted before they were read"
+        );
+        Some(self.gap_error(&reason, true))
+    }
+
+    /// Returns the end offsets of one topic's partitions, by their number.
+    fn end_offsets(&self, partitions: &[TopicPartition]) -> cli::Result<BTreeMap<i32, i64>> {
+        let ends = self.cluster.end_offsets(partitions).map_err(map_kafka_error(self.context))?;
+        Ok(ends.into_iter().map(|(partition, end)| (partition.partition, end)).collect())
+    }
+
+    /// Sets the offsets of `--group` at the end of the run, and leaves the group.
+    fn publish_last_offsets(
+        &self,
+        loader: &mut Loader,
+        consumer: Consumer,
+        assignment: &Assignment,
+    ) -> cli::Result<()> {
+        if self.joined_group().is_some() {
+            publish_offsets(loader, &consumer, assignment)?;
+            consumer.leave();
+        } else if let Some(group) = &self.args.group {
+            // The run's own consumer has no group.
+            let committer =
+                Consumer::assigned(self.connection, Some(group), Isolation::Committed, &BTreeMap::new())
+                    .map_err(map_kafka_error(self.context))?;
+            publish_offsets(loader, &committer, assignment)?;
+        }
+        Ok(())
     }
 }
 
@@ -202,7 +245,8 @@ struct Session<'a> {
 
 fn read_marks(message: &kafka::Message) -> Option<Marks> {
     let (_, header) = message.headers().find(|(name, _)| *name == Marks::HEADER)?;
-    Marks::parse(header?).map(|(_, marks)| marks)
+    let (_, marks) = Marks::parse(header?)?;
+    Some(marks)
 }
 
 impl Session<'_> {
@@ -211,27 +255,35 @@ impl Session<'_> {
         let mut reported_at = Instant::now();
         loop {
             self.advance_snapshots(loader)?;
-            if stop.is_requested() || args.until.is_some() && self.assignment.is_done() {
+            let has_reached_end = args.until.is_some() && self.assignment.is_done();
+            if stop.is_requested() || has_reached_end {
                 break;
             }
 
             self.poll(loader)?;
             self.expected_fields.check_sample().context(context)?;
             loader.commit_if_due()?;
+
             if reported_at.elapsed() >= REPORT_INTERVAL {
                 reported_at = Instant::now();
-                // The closing write reports a failure.
-                _ = args.metrics.write(&loader.run().counts.metrics());
-                if self.reader.joined_group().is_some() {
-                    publish_offsets(loader, self.consumer, &self.assignment)?;
-                }
+                self.report(loader)?;
             }
-
             self.check_progress()?;
         }
 
         if !loader.run().has_decoded_rows {
             cli::warn_missing_fields(&self.expected_fields);
+        }
+        Ok(())
+    }
+
+    /// Writes the metrics, and the offsets of a joined group.
+    fn report(&self, loader: &mut Loader) -> cli::Result<()> {
+        // The closing write reports a failure.
+        _ = self.reader.args.metrics.write(&loader.run().counts.metrics());
+
+        if self.reader.joined_group().is_some() {
+            publish_offsets(loader, self.consumer, &self.assignment)?;
         }
         Ok(())
     }
@@ -242,7 +294,8 @@ impl Session<'_> {
         let mut has_messages = false;
         for _ in 0..MAX_POLL_MESSAGES {
             let timeout = if has_messages { Duration::ZERO } else { Duration::from_millis(50) };
-            match self.consumer.poll(timeout).map_err(map_kafka_error(context))? {
+            let event = self.consumer.poll(timeout).map_err(map_kafka_error(context))?;
+            match event {
                 Event::Message(message) => {
                     has_messages = true;
                     self.on_message(loader, &message)?;
@@ -271,7 +324,8 @@ impl Session<'_> {
     /// Makes the consumer read each partition from its next offset.
     fn assign(&mut self) -> cli::Result<()> {
         self.received_at = Instant::now();
-        self.consumer.assign(&self.assignment.unread_offsets()).map_err(map_kafka_error(self.reader.context))
+        let offsets = self.assignment.unread_offsets();
+        self.consumer.assign(&offsets).map_err(map_kafka_error(self.reader.context))
     }
 
     /// Commits the rows that were read, unless another member has their partitions already, and returns these.
@@ -279,6 +333,7 @@ impl Session<'_> {
         if !self.consumer.is_assignment_lost() {
             loader.commit_all(CommitTrigger::Early)?;
         }
+
         loader.close_topics();
         loader.run().counts.forget_uncommitted();
         self.assignment = Assignment::default();
@@ -289,9 +344,12 @@ impl Session<'_> {
     fn on_message(&mut self, loader: &mut Loader, message: &kafka::Message) -> cli::Result<()> {
         let partition = TopicPartition::new(message.topic(), message.partition());
         let Some(state) = self.assignment.partitions.get_mut(&partition) else { return Ok(()) };
-        let offset = message.offset();
         state.is_at_eof = false;
-        if let Some(end) = state.end_offset.filter(|end| offset >= *end) {
+
+        let offset = message.offset();
+        if let Some(end) = state.end_offset
+            && offset >= end
+        {
             state.next_offset = end;
             return Ok(());
         }
@@ -300,7 +358,6 @@ impl Session<'_> {
         if offset < state.next_offset {
             return Ok(());
         }
-
         state.next_offset = offset + 1;
 
         let Some(topic) = self.assignment.topics.get_mut(message.topic()) else { return Ok(()) };
@@ -309,14 +366,7 @@ impl Session<'_> {
             match snapshots.route(partition.partition, offset, marks.as_ref()) {
                 Route::Defer => return Ok(()),
                 Route::Follow if topic.plan.has_only_snapshots && marks.is_some() => {
-                    let reason = format!(
-                        "{partition}: the first messages of the last snapshot were deleted before they were read"
-                    );
-                    let failure = if loader.run().job.accepts_gaps {
-                        None
-                    } else {
-                        Some(self.reader.gap_error(&reason, true))
-                    };
+                    let failure = self.reader.missed_start_error(loader.run().job, &partition);
                     snapshots.require_snapshot(partition.partition, offset, failure);
                     return Ok(());
                 }
@@ -357,46 +407,49 @@ impl Session<'_> {
     /// Starts and commits the snapshots that are ready for it. Fails if a table needs one, and its topic has none.
     fn advance_snapshots(&mut self, loader: &mut Loader) -> cli::Result<()> {
         for topic in self.reader.topics {
-            let Assignment { partitions, topics } = &mut self.assignment;
-            let Some(snapshots) = topics.get_mut(topic).and_then(|state| state.snapshots.as_mut()) else {
+            self.advance_snapshot(loader, topic)?;
+        }
+        Ok(())
+    }
+
+    fn advance_snapshot(&mut self, loader: &mut Loader, topic: &str) -> cli::Result<()> {
+        let Assignment { partitions, topics } = &mut self.assignment;
+        let Some(topic_state) = topics.get_mut(topic) else { return Ok(()) };
+        let Some(snapshots) = &mut topic_state.snapshots else { return Ok(()) };
+        let own_partitions = partitions.iter().filter(|(partition, _)| partition.topic == topic);
+
+        // Until a partition is read to its end, a later snapshot may still make up for a failure.
+        for (partition, state) in own_partitions.clone() {
+            if !state.is_at_eof && !state.is_done() {
                 continue;
-            };
-
-            let own = || partitions.iter().filter(|(partition, _)| partition.topic == *topic);
-
-            for (partition, _) in own().filter(|(_, state)| state.is_at_eof || state.is_done()) {
-                snapshots.take_failure(partition.partition).map_or(Ok(()), Err)?;
             }
+            if let Some(failure) = snapshots.take_failure(partition.partition) {
+                return Err(failure);
+            }
+        }
 
-            let has_reached = |number: i32, offset: i64| {
-                let state = &partitions[&TopicPartition::new(topic, number)];
-                state.next_offset >= offset || state.is_done()
-            };
+        let action = snapshots.advance(|number, offset| {
+            let state = &partitions[&TopicPartition::new(topic, number)];
+            state.next_offset >= offset || state.is_done()
+        });
 
-            match snapshots.advance(has_reached) {
-                Action::Continue => {}
-                Action::Confirm => {
-                    let own: Vec<_> = own().map(|(partition, _)| partition.clone()).collect();
-                    let ends = self
-                        .reader
-                        .cluster
-                        .end_offsets(&own)
-                        .map_err(map_kafka_error(self.reader.context))?;
-                    snapshots.confirm_until(
-                        ends.into_iter().map(|(partition, end)| (partition.partition, end)).collect(),
-                    );
-                }
-                Action::Load(ranges) => {
-                    loader.begin_snapshot(topic)?;
-                    self.decoder.forget_columns(topic);
-                    self.rewind(topic, &ranges, |range| range.start)?;
-                }
-                Action::Commit(ranges) => {
-                    let ends =
-                        ranges.iter().map(|(number, range)| (number.to_string(), range.end.cast_unsigned()));
-                    loader.finish_snapshot(topic, ends.collect())?;
-                    self.rewind(topic, &ranges, |range| range.end)?;
-                }
+        match action {
+            Action::Continue => {}
+            Action::Confirm => {
+                let own_partitions: Vec<_> = own_partitions.map(|(partition, _)| partition.clone()).collect();
+                let ends = self.reader.end_offsets(&own_partitions)?;
+                snapshots.confirm_until(ends);
+            }
+            Action::Load(ranges) => {
+                loader.begin_snapshot(topic)?;
+                self.decoder.forget_columns(topic);
+                self.rewind(topic, &ranges, |range| range.start)?;
+            }
+            Action::Commit(ranges) => {
+                let ends =
+                    ranges.iter().map(|(number, range)| (number.to_string(), range.end.cast_unsigned()));
+                loader.finish_snapshot(topic, ends.collect())?;
+                self.rewind(topic, &ranges, |range| range.end)?;
             }
         }
 
@@ -411,7 +464,8 @@ impl Session<'_> {
         offset_of: fn(&std::ops::Range<i64>) -> i64,
     ) -> cli::Result<()> {
         for (number, range) in ranges {
-            if let Some(state) = self.assignment.partitions.get_mut(&TopicPartition::new(topic, *number)) {
+            let partition = TopicPartition::new(topic, *number);
+            if let Some(state) = self.assignment.partitions.get_mut(&partition) {
                 state.next_offset = offset_of(range);
                 state.is_at_eof = false;
             }
@@ -430,6 +484,7 @@ impl Session<'_> {
         let Some((partition, _)) = partitions.find(|(_, state)| !state.is_at_eof && !state.is_done()) else {
             return Ok(());
         };
+
         let reason = format!("nothing received from {partition} for {} s", timeout.as_secs());
         let error = self.consumer.explain(kafka::Error::Other(reason));
         Err(Error::unavailable(self.reader.context, format!("stalled: {error}")))

@@ -188,7 +188,7 @@ impl<'a> Loader<'a> {
                 ..CommittedOffsets::default()
             });
             offsets.last_sha256 = None;
-            offsets.batch = self.run.batch.clone();
+            offsets.batch.clone_from(&self.run.batch);
             if let Some(id) = self.run.topic_ids.get(&state.name) {
                 offsets.identity.topic_id = Some(id.clone());
             }

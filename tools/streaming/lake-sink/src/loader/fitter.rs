@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 
 use lake::{Schema, SourceTypes, Tolerance};
 use message::change::json_text;
@@ -44,7 +43,7 @@ impl RowFitter {
     /// Notes that the rows come from a database table with these columns.
     pub(crate) fn set_database_columns(&mut self, source: &SourceColumns) {
         let types = &mut self.tolerance.database_types;
-        for (column, type_name) in source.columns.iter() {
+        for (column, type_name) in &source.columns {
             types.declare(column, type_name);
         }
     }
@@ -91,7 +90,7 @@ impl RowFitter {
         key_row.push(b'}');
 
         let table = (schema, &SourceTypes::default(), key);
-        let Ok(fitted) = self.tolerance.fit(&key_row, table, true, |_| Ok::<_, Infallible>(false));
+        let Ok(fitted) = self.tolerance.fit(&key_row, table, true, |_| Ok::<_, !>(false));
         fitted.map(|fitted| fitted.row)
     }
 }
