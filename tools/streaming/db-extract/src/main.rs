@@ -386,15 +386,22 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::from_args(args)?;
-    let mut counts = run::Counts::default();
-    let extract_result = run::run(&job, args, out, &mut counts)
-        .map_err(|error| if args.pipeline.is_some() { hints::with_document_keys(error) } else { error });
-    cli::verbose(counts.to_string());
 
-    let metrics_written = args.metrics.write(&counts.metrics());
-    let answer = extract_result.and_then(|answer| metrics_written.map(|()| answer))?;
+    let mut counts = run::Counts::default();
+    let mut extract_result = run::run(&job, args, out, &mut counts);
+    if args.pipeline.is_some() {
+        extract_result = extract_result.map_err(hints::with_document_keys);
+    }
+
+    // A failed run has counts too, and its error comes before that of the metrics.
+    cli::verbose(counts.to_string());
+    let metrics_result = args.metrics.write(&counts.metrics());
+    let answer = extract_result?;
+    metrics_result?;
+
     if let Some(column) = &counts.null_cursor_column {
         cli::warn(format!("{}: rows whose {column} is null were not read", job.query.table));
+        return Ok(Answer::No);
     }
-    Ok(if counts.null_cursor_column.is_some() { Answer::No } else { answer })
+    Ok(answer)
 }

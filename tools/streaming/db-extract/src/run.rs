@@ -26,19 +26,20 @@ pub(crate) struct Counts {
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { delivered_rows, duplicate_rows, .. } = self;
-        write!(
-            f,
-            "{} in = {delivered_rows} out + {duplicate_rows} filtered (given before)",
-            delivered_rows + duplicate_rows
-        )
+        let read_rows = self.read_rows();
+        write!(f, "{read_rows} in = {delivered_rows} out + {duplicate_rows} filtered (given before)")
     }
 }
 
 impl Counts {
+    fn read_rows(&self) -> u64 {
+        self.delivered_rows + self.duplicate_rows
+    }
+
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 3] {
         [
-            ("db_extract_in_total", "Rows read.", (self.delivered_rows + self.duplicate_rows) as f64),
+            ("db_extract_in_total", "Rows read.", self.read_rows() as f64),
             ("db_extract_out_total", "Rows given.", self.delivered_rows as f64),
             (
                 "db_extract_filtered_total",
@@ -52,39 +53,52 @@ impl Counts {
 /// Runs the job, resuming from the state file if there is one.
 pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) -> cli::Result {
     let deadline = args.timeout.and_then(|limit| Instant::now().checked_add(limit.into()));
-    let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
-    );
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline));
+    let stop = Arc::new(stop.context("catching signals")?);
+
     if let Some(form) = args.describe {
         return columns::describe(job, form, WaitPolicy::until_stop(&stop), out);
     }
 
     let target = open_target(job, args, &stop)?;
     let mut output = Output::new(args, job.context(), target, out, counts, stop);
-    let result = if output.checkpoint.done {
-        cli::verbose("the snapshot is complete; remove the state to start over");
-        Ok(Answer::Yes)
-    } else if job.mode == Mode::Cdc {
-        changes::capture(job, args, &mut output)
-    } else if args.state.is_some() {
-        rows::read_new(job, &mut output)
-    } else {
-        rows::read_all(job, &mut output)
-    };
+    let read_result = read(job, args, &mut output);
 
+    // The output is finished after a failure too. The error of reading then ends the run.
     let is_unbounded = job.mode == Mode::Cdc && args.until.is_none();
-    match (result, output.finish(is_unbounded)) {
-        (Err(error), Err(delivery_error)) => {
-            cli::warn(delivery_error.to_string());
-            Err(error)
+    if let Err(delivery_error) = output.finish(is_unbounded) {
+        if read_result.is_ok() {
+            return Err(delivery_error);
         }
-        (result, delivery_result) => result.and_then(|answer| delivery_result.map(|()| answer)),
+        cli::warn(delivery_error.to_string());
+    }
+
+    read_result
+}
+
+/// Passes the rows or changes to the output.
+fn read(job: &Job, args: &Args, output: &mut Output) -> cli::Result {
+    if output.checkpoint.done {
+        cli::verbose("the snapshot is complete; remove the state to start over");
+        return Ok(Answer::Yes);
+    }
+
+    if job.mode == Mode::Cdc {
+        changes::capture(job, args, output)
+    } else if args.state.is_some() {
+        rows::read_new(job, output)
+    } else {
+        rows::read_all(job, output)
     }
 }
 
+/// Opens the state, and the destination at the state's position.
 fn open_target(job: &Job, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Target> {
     let (state, saved) = match &args.state {
-        Some(path) => State::open(path).map(|(state, saved)| (Some(state), saved))?,
+        Some(path) => {
+            let (state, saved) = State::open(path)?;
+            (Some(state), saved)
+        }
         None => (None, None),
     };
     let (checkpoint, should_resnapshot) = job.resume(saved, args.resnapshot)?;
@@ -94,6 +108,7 @@ fn open_target(job: &Job, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Ta
         Some(state) => into.open(&state.path, &state.lock, &checkpoint, stop)?,
         None => None,
     };
+
     let destination = if let Some(spool) = spool {
         Destination::Commands(Box::new(spool))
     } else if let Some(path) = &args.out {
@@ -105,5 +120,6 @@ fn open_target(job: &Job, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Ta
     } else {
         Destination::Stdout
     };
+
     Ok(Target { destination, state, checkpoint })
 }
