@@ -359,9 +359,10 @@ enum Until {
 
 fn parse_load_id(text: &str) -> Result<String, String> {
     let is_valid = (1..=200).contains(&text.len()) && !text.chars().any(char::is_control);
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or_else(|| "a name is 1 to 200 characters, none of them control".to_owned())
+    if !is_valid {
+        return Err("a name is 1 to 200 characters, none of them control".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 fn main() -> ExitCode {
@@ -369,37 +370,56 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (load_args, should_apply) = match &args.command {
-        Command::Plan(load_args) => (load_args, false),
-        Command::Apply(load_args) => (load_args, true),
-        Command::DbtSources(args) => return dbt::print_sources(args, out),
-        Command::DbtBuild(args) => return dbt::build(args, out),
-    };
-    let document = load_args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
-    let step = document.as_ref().map(|pipeline| config::find_step(pipeline, load_args)).transpose()?;
+    match &args.command {
+        Command::Plan(args) => run_load(args, false, out),
+        Command::Apply(args) => run_load(args, true, out),
+        Command::DbtSources(args) => dbt::print_sources(args, out),
+        Command::DbtBuild(args) => dbt::build(args, out),
+    }
+}
 
-    let deadline = load_args.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
-    let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
-    );
-    if let Some(step) = step.filter(|step| reads_topics(*step)) {
-        return follow(step, load_args, should_apply, &stop, out);
+/// Runs `plan` or `apply`.
+fn run_load(args: &LoadArgs, should_apply: bool, out: &mut Out) -> cli::Result {
+    let document = args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
+    let step = match &document {
+        Some(pipeline) => Some(config::find_step(pipeline, args)?),
+        None => None,
+    };
+
+    let deadline = args.timeout.map(|timeout| Instant::now() + Duration::from(timeout));
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline));
+    let stop = Arc::new(stop.context("catching signals")?);
+
+    if let Some(step) = step
+        && reads_topics(step)
+    {
+        return follow(step, args, should_apply, &stop, out);
     }
 
-    let config = LoadConfig::from_args(load_args, step)?;
+    let config = LoadConfig::from_args(args, step)?;
     let mut total = Load::default();
     let mut run = Run { should_apply, out, total: &mut total };
-    let load_result = load(&config, step, load_args, &stop, &mut run);
+    let load_result = load(&config, step, args, &stop, &mut run);
 
+    // A failed run has counts too, and its error comes before that of the metrics.
     log_counts(&total);
-    let metrics_result = load_args.metrics.write(&metrics(&total));
-    load_result.and_then(|answer| metrics_result.map(|()| answer))
+    let metrics_result = args.metrics.write(&metrics(&total));
+    let answer = load_result?;
+    metrics_result?;
+    Ok(answer)
 }
 
+/// Whether a step reads Kafka itself: the tables of a capture, or the results of queries.
 fn reads_topics((pipeline, warehouse): Step) -> bool {
-    warehouse.capture.is_some() || !pipeline.copied_results(&Sink::Warehouse(warehouse.clone())).is_empty()
+    if warehouse.capture.is_some() {
+        return true;
+    }
+
+    let sink = Sink::Warehouse(warehouse.clone());
+    !pipeline.copied_results(&sink).is_empty()
 }
 
+/// Loads a file, standard input, or the topics of a lake.
 fn load(
     config: &LoadConfig,
     step: Option<Step>,
@@ -420,8 +440,11 @@ fn load(
 
             let lake = LakeSource::new(location, args, stop);
             let lake_run = LakeRun { config, step, lake: &lake, args, stop };
+
+            // The total counts as loaded before, until a topic has something new.
             run.total.already = true;
-            lake_run.load_all(&lake_run.topics()?, run)
+            let topics = lake_run.topics()?;
+            lake_run.load_all(&topics, run)
         }
     }
 }
@@ -437,11 +460,9 @@ fn follow(
     let (pipeline, warehouse) = step;
     if !should_apply || args.input.is_some() {
         let work = if warehouse.capture.is_some() { "copies a capture" } else { "reads topics" };
-        return Err(cli::Error::invalid(
-            "reading arguments",
-            format!("this step {work}, so it has no plan and no --in"),
-        )
-        .hint("kafka-lag shows what waits, and copy-diff what differs"));
+        let reason = format!("this step {work}, so it has no plan and no --in");
+        return Err(cli::Error::invalid("reading arguments", reason)
+            .hint("kafka-lag shows what waits, and copy-diff what differs"));
     }
 
     if warehouse.from.is_empty() {
@@ -451,7 +472,8 @@ fn follow(
     let config = LoadConfig::from_args(args, Some(step))?;
     let location = config::lake_location(step)?;
     let lake = LakeSource::new(&location, args, stop);
-    LakeRun { config: &config, step: Some(step), lake: &lake, args, stop }.follow(step, out)
+    let lake_run = LakeRun { config: &config, step: Some(step), lake: &lake, args, stop };
+    lake_run.follow(step, out)
 }
 
 fn log_counts(load: &Load) {

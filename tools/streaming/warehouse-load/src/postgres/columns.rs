@@ -188,7 +188,7 @@ pub(super) fn apply_changes(columns: &mut Vec<Column>, changes: &[ColumnChange])
         match (change, columns.iter_mut().find(|column| column.name == change.column().name)) {
             (ColumnChange::Add(new), _) => columns.push(new.clone()),
             (ColumnChange::Retype(new), Some(column)) => {
-                column.sql_type = new.sql_type.clone();
+                column.sql_type.clone_from(&new.sql_type);
                 column.value_type = new.value_type;
             }
             (ColumnChange::Retype(_), None) => {}
