@@ -290,41 +290,58 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let config = SinkConfig::from_args(args)?;
     let parser = ItemParser::new(&config.pk, config.sk.as_deref(), config.version_field.as_deref())
         .invalid("reading arguments")?;
-    let deadline = args.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
-    let stop =
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?;
-    let stop = Arc::new(stop);
+
+    let deadline = args.timeout.map(|timeout| Instant::now() + Duration::from(timeout));
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline));
+    let stop = Arc::new(stop.context("catching signals")?);
+
     if args.dump {
-        return dump(&mut *open_store(&config, args, &stop)?, config.sk.is_some(), out);
+        let mut store = open_store(&config, args, &stop)?;
+        return dump(&mut *store, config.sk.is_some(), out);
     }
-
-    let context = format!("reading {}", args.input);
-    let mut lines = LineReader::new(args.row_input.open(&args.input, &stop)?, MAX_LINE_BYTES)
-        .with_name_checker(parser.required_fields(args.messages));
-    let has_versions = config.version_field.is_some() || args.messages;
-    let first_line = if has_versions { None } else { loader::require_change(&mut lines, &context)? };
-    let mut store = open_store(&config, args, &stop)?;
-    let rejects = Rejects::new(context, open_rejects(&config, args, &stop)?);
-    let mut loader = Loader::new(parser, args.messages, &mut *store, rejects, read_source(&config, args)?);
-    let load_result = loader.load_all(first_line, lines);
-
-    let counts = loader.into_counts();
-    let counts = if load_result.is_err() { counts.confirmed_only() } else { counts };
-    counts.log(args.rejects.is_enabled() || config.step.is_some());
-
-    let metrics_result = args.metrics.write(&counts.metrics());
-    load_result
-        .and(metrics_result)
-        .map(|()| args.rejects.answer(counts.rejected_rows + counts.substituted_rows))
+    load(&config, parser, args, &stop)
 }
 
+/// Writes the input to the store.
+fn load(config: &SinkConfig, parser: ItemParser, args: &Args, stop: &Arc<StopSignal>) -> cli::Result {
+    let context = format!("reading {}", args.input);
+    let input = args.row_input.open(&args.input, stop)?;
+    let required_fields = parser.required_fields(args.messages);
+    let mut lines = LineReader::new(input, MAX_LINE_BYTES).with_name_checker(required_fields);
+
+    // Only change records can do without a version, so the first line must be one.
+    let has_versions = config.version_field.is_some() || args.messages;
+    let first_line = if has_versions { None } else { loader::require_change(&mut lines, &context)? };
+
+    let mut store = open_store(config, args, stop)?;
+    let sink_rejects = open_rejects(config, args, stop)?;
+    let rejects = Rejects::new(context, sink_rejects);
+    let source = read_source(config, args)?;
+    let mut loader = Loader::new(parser, args.messages, &mut *store, rejects, source);
+    let load_result = loader.load_all(first_line, lines);
+
+    // A failed run has counts too, and its error comes before that of the metrics.
+    let mut counts = loader.into_counts();
+    if load_result.is_err() {
+        counts = counts.confirmed_only();
+    }
+    counts.log(args.rejects.is_enabled() || config.step.is_some());
+    let metrics_result = args.metrics.write(&counts.metrics());
+    load_result?;
+    metrics_result?;
+
+    Ok(args.rejects.answer(counts.rejected_rows + counts.substituted_rows))
+}
+
+/// Prints the rows that are not deleted.
 fn dump(store: &mut dyn Store, has_sk: bool, out: &mut Out) -> cli::Result {
     let mut cursor = ScanCursor::default();
     while let Some(keys) = store.scan(&mut cursor, has_sk)? {
-        for keys in keys.chunks(store.batch_size()) {
-            for found in store.fetch(keys, true)?.into_iter().flatten() {
-                if let Some(row) = found.row
-                    && !found.is_deleted
+        for batch in keys.chunks(store.batch_size()) {
+            let stored_items = store.fetch(batch, true)?;
+            for stored in stored_items.into_iter().flatten() {
+                if let Some(row) = stored.row
+                    && !stored.is_deleted
                 {
                     out.write_rows(format!("{row}\n").as_bytes())?;
                 }
@@ -337,27 +354,40 @@ fn dump(store: &mut dyn Store, has_sk: bool, out: &mut Out) -> cli::Result {
 
 /// A step that reads its topics keeps its bad rows beside them.
 fn open_rejects(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<SinkRejects> {
-    let topics = match &config.step {
-        Some((pipeline, step)) if args.messages => {
-            Some(RejectTopics::new(pipeline, &step.name, &step.from[0], &args.platform, stop))
-        }
-        _ => None,
-    };
+    let mut topics = None;
+    if args.messages
+        && let Some((pipeline, step)) = &config.step
+    {
+        topics = Some(RejectTopics::new(pipeline, &step.name, &step.from[0], &args.platform, stop));
+    }
     SinkRejects::open(&args.rejects, topics)
 }
 
+/// Collects what the environment and the document tell about the origin of the rows.
 fn read_source(config: &SinkConfig, args: &Args) -> cli::Result<Source> {
-    let text = std::env::var(SourceColumns::VARIABLE).ok().filter(|text| !text.is_empty());
-    let columns = text.map(|text| SourceColumns::parse(&text)).transpose();
-    let columns = columns.invalid(format!("reading {}", SourceColumns::VARIABLE))?;
+    let columns = read_source_columns()?;
     let batch = if args.input == Input::Stdin { BatchId::current()? } else { None };
     Ok(Source { batch, columns, is_step: config.step.is_some(), marked_topic: config.marked_topic() })
 }
 
-fn open_store(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn Store>> {
-    match config.kind {
-        StoreKind::Dynamodb => Ok(Box::new(Dynamo::open(config, args.aws.connection(aws::DYNAMODB)?, stop)?)),
-        StoreKind::Mongo => Ok(Box::new(connect::open_mongo(config, args, stop)?)),
-        StoreKind::Redis => Ok(Box::new(connect::open_redis(config, args, stop)?)),
+fn read_source_columns() -> cli::Result<Option<SourceColumns>> {
+    let text = std::env::var(SourceColumns::VARIABLE).unwrap_or_default();
+    if text.is_empty() {
+        return Ok(None);
     }
+
+    let columns = SourceColumns::parse(&text).invalid(format!("reading {}", SourceColumns::VARIABLE))?;
+    Ok(Some(columns))
+}
+
+fn open_store(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn Store>> {
+    let store: Box<dyn Store> = match config.kind {
+        StoreKind::Dynamodb => {
+            let connection = args.aws.connection(aws::DYNAMODB)?;
+            Box::new(Dynamo::open(config, connection, stop)?)
+        }
+        StoreKind::Mongo => Box::new(connect::open_mongo(config, args, stop)?),
+        StoreKind::Redis => Box::new(connect::open_redis(config, args, stop)?),
+    };
+    Ok(store)
 }

@@ -111,7 +111,8 @@ fn convert(value: &RawValue, depth: usize, append: &mut dyn FnMut(RawBsonRef)) -
 fn find_duplicate_name<'a>(fields: &'a [(Text, &RawValue)]) -> Option<&'a str> {
     let mut names: Vec<&str> = fields.iter().map(|(name, _)| &*name.0).collect();
     names.sort_unstable();
-    names.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0])
+    let [name, _] = names.array_windows().find(|[name, next]| name == next)?;
+    Some(name)
 }
 
 /// Parses the fields of a JSON object in order, and rejects duplicate names.
