@@ -105,7 +105,7 @@
 //! while real messages wait among them. To find out, kafka-lag reads one message of each partition that is
 //! behind. It commits nothing and joins no group.
 
-// `Monitor` runs the checks. For each one, `LagQuery` (in `query`) fetches offsets and message times from the
+// `monitor` runs the checks. For each one, `LagQuery` (in `query`) fetches offsets and message times from the
 // brokers and returns `Lag` records, and `evaluate` compares them with the `Limits`. For a document, `steps` lists
 // the groups, and `captures`, `dropped_rows` and `stalls` return findings.
 mod captures;
@@ -113,27 +113,27 @@ mod dbt;
 mod dropped_rows;
 mod evaluate;
 mod exporter;
+mod monitor;
 mod query;
 mod stalls;
 mod steps;
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use clap::Parser;
-use cli::{Answer, Context, Error, Input, Out, StepReporter};
-use kafka::Connection;
+use cli::{Context, Input, Out};
 use kafka_options::BrokerArgs;
+use pipeline::{Pipeline, Watch};
 use process::StopSignal;
-use records::Finding;
 
 use crate::captures::Captures;
-use crate::dropped_rows::DropCheck;
 use crate::evaluate::Limits;
 use crate::exporter::Exporter;
-use crate::query::{LagQuery, Measurement};
-use crate::stalls::{Observer, Stall, StallCheck};
+use crate::monitor::Monitor;
+use crate::query::LagQuery;
+use crate::stalls::Observer;
 
 #[derive(Parser)]
 #[command(group(clap::ArgGroup::new("whose").required(true).multiple(true)))]
@@ -181,195 +181,62 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let document = args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
-    let connection =
-        args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
-    let watch_settings = document.as_ref().map_or_default(|document| document.watch.clone());
-    let limits = Limits {
-        max_lag: args.max.or(watch_settings.lag_max),
-        max_age: args.max_age.map(Duration::from).or(watch_settings.age_max.map(Duration::from)),
-        freshness: args.freshness.map(Duration::from).or(watch_settings.freshness.map(Duration::from)),
+    let kafka = document.as_ref().and_then(|document| document.kafka.as_ref());
+    let connection = args.brokers.connection(kafka)?;
+
+    let watch = document.as_ref().map_or_default(|document| document.watch.clone());
+    let limits = limits(args, &watch);
+    let hold_duration = hold_duration(args, &watch);
+
+    // With `--group` or `--all`, the document gives only the brokers and the limits.
+    let checks_steps = args.groups.is_empty() && !args.all;
+    let document = if checks_steps { document } else { None };
+    let query = lag_query(args, document.as_ref(), limits)?;
+    let captures = match (document, &args.pipeline) {
+        (Some(pipeline), Some(path)) => {
+            Some(Captures { pipeline, path: path.to_string(), step: args.step.clone() })
+        }
+        _ => None,
     };
 
-    let is_max_from_document = limits.max_lag.is_some() && args.max.is_none();
-    let hold_duration = args.lasting.map(Duration::from);
-    let hold_duration =
-        hold_duration.or(is_max_from_document.then_some(watch_settings.lag_for.into())).unwrap_or_default();
-    let document = if args.groups.is_empty() && !args.all { document } else { None };
-    let mut query = match &document {
-        Some(document) => steps::query(document, args.step.as_deref())?,
-        None => LagQuery { groups: args.groups.clone(), is_for_all_groups: args.all, ..LagQuery::default() },
-    };
-    query.topics.clone_from(&args.topics);
-
-    query.include_newest_age |= limits.freshness.is_some() || args.listen.is_some();
     let exporter = args.listen.map(Exporter::listen).transpose()?;
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.unavailable("catching signals")?);
     let stop_signal = Arc::clone(&stop);
     let connection = connection.with_stop_check(move || stop_signal.is_requested());
-    let monitor = Monitor {
-        query,
-        captures: document.zip(args.pipeline.as_ref()).map(|(pipeline, path)| Captures {
-            pipeline,
-            path: path.to_string(),
-            step: args.step.clone(),
-        }),
-        exporter,
-        limits,
-        hold_duration,
-        watch_interval: args.watch.map(Duration::from),
-        stop,
+
+    let watch_interval = args.watch.map(Duration::from);
+    let monitor = Monitor { query, captures, exporter, limits, hold_duration, watch_interval, stop };
+    let observer = Observer::new(args.lasting.map(Duration::from));
+    monitor.run(&connection, observer, out)
+}
+
+/// Returns the limits of the options, or else those of the document.
+fn limits(args: &Args, watch: &Watch) -> Limits {
+    Limits {
+        max_lag: args.max.or(watch.lag_max),
+        max_age: args.max_age.map(Duration::from).or(watch.age_max.map(Duration::from)),
+        freshness: args.freshness.map(Duration::from).or(watch.freshness.map(Duration::from)),
+    }
+}
+
+/// Returns how long a limit must stay exceeded. The document's `lag_for` applies only together with its `lag_max`.
+fn hold_duration(args: &Args, watch: &Watch) -> Duration {
+    if let Some(lasting) = args.lasting {
+        return lasting.into();
+    }
+
+    let is_max_from_document = watch.lag_max.is_some() && args.max.is_none();
+    if is_max_from_document { watch.lag_for.into() } else { Duration::ZERO }
+}
+
+/// Selects the groups and topics to measure.
+fn lag_query(args: &Args, document: Option<&Pipeline>, limits: Limits) -> cli::Result<LagQuery> {
+    let mut query = match document {
+        Some(document) => steps::query(document, args.step.as_deref())?,
+        None => LagQuery { groups: args.groups.clone(), is_for_all_groups: args.all, ..LagQuery::default() },
     };
-    monitor.run(&connection, Observer::new(args.lasting.map(Duration::from)), out)
-}
-
-/// The pause between the checks of a run that waits for a step's progress.
-const OBSERVATION_INTERVAL: Duration = Duration::from_secs(2);
-
-/// Checks the lag once, or repeatedly with `--watch` or `--for`.
-struct Monitor {
-    query: LagQuery,
-    captures: Option<Captures>,
-    exporter: Option<Exporter>,
-    limits: Limits,
-    /// The time for which a limit must stay exceeded before it is reported.
-    hold_duration: Duration,
-    watch_interval: Option<Duration>,
-    stop: Arc<StopSignal>,
-}
-
-/// What the brokers showed at one moment.
-struct Check {
-    measurement: Measurement,
-    drops: Vec<Finding>,
-    stalls: Vec<Stall>,
-}
-
-impl Monitor {
-    fn run(&self, connection: &Connection, mut observer: Observer, out: &mut Out) -> cli::Result {
-        let mut exceeded_since = None;
-        loop {
-            let mut steps = StepReporter::new(out);
-            let Check { measurement, drops, stalls } = match self.check(connection) {
-                Ok(check) => check,
-                Err(error)
-                    if self.exporter.is_some()
-                        || self.watch_interval.is_some() && error.code() == "network" =>
-                {
-                    if let Some(exporter) = &self.exporter {
-                        exporter.publish(None, false);
-                    }
-                    cli::warn(format!("asking the brokers: {error}"));
-                    if self.wait_for_next_check(Duration::ZERO, out) {
-                        return self.interrupted_result();
-                    }
-                    continue;
-                }
-                Err(error) => {
-                    steps.failed("ask", error.code())?;
-                    return Err(error).context("asking the brokers");
-                }
-            };
-
-            let records = &measurement.records;
-            for record in records.iter().filter(|_| self.exporter.is_none()) {
-                out.emit(record)?;
-            }
-
-            out.flush()?;
-            let mut findings = self.capture_findings(connection, records)?;
-            let verdict = observer.judge(stalls, Instant::now());
-            findings.extend(drops);
-            findings.extend(verdict.findings);
-            out.emit_findings(findings.iter().filter(|_| self.exporter.is_none()))?;
-
-            let mut alarms = evaluate::data_loss_warnings(records);
-            alarms.extend(findings.iter().filter(|finding| finding.is_failing()).map(captures::summary));
-            let violations = evaluate::limit_violations(&measurement, self.limits);
-            let started_at = *exceeded_since.get_or_insert_with(Instant::now);
-            if violations.is_empty() {
-                exceeded_since = None;
-            }
-
-            let has_persisted = !violations.is_empty() && started_at.elapsed() >= self.hold_duration;
-            let is_alarm = has_persisted || !alarms.is_empty();
-            if let Some(exporter) = &self.exporter {
-                exporter.publish(Some((&measurement, &findings)), is_alarm);
-            } else if is_alarm {
-                alarms.iter().chain(violations.iter().filter(|_| has_persisted)).for_each(cli::warn);
-                return Ok(Answer::No);
-            }
-
-            if violations.is_empty() && !verdict.is_undecided && self.watch_interval.is_none() {
-                for group in self
-                    .query
-                    .optional_groups
-                    .iter()
-                    .filter(|group| !records.iter().any(|lag| lag.group == **group))
-                {
-                    cli::info(format!("group {group} has no offsets, so its lag is not checked"));
-                }
-                return Ok(Answer::Yes);
-            }
-
-            let min_pause = if verdict.is_undecided { OBSERVATION_INTERVAL } else { Duration::ZERO };
-            if self.wait_for_next_check(min_pause, out) {
-                return self.interrupted_result();
-            }
-        }
-    }
-
-    /// Measures the lag, and examines the steps of a document.
-    fn check(&self, connection: &Connection) -> kafka::Result<Check> {
-        let mut check =
-            Check { measurement: self.query.fetch(connection)?, drops: Vec::new(), stalls: Vec::new() };
-        let Some(Captures { pipeline, path, step }) = &self.captures else { return Ok(check) };
-
-        let cluster = &connection.cluster()?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
-        let drop_check = DropCheck { pipeline, path, connection, cluster };
-        let stall_check = StallCheck { pipeline, connection, cluster, now_ms };
-        for reader in steps::readers(pipeline, step.as_deref()) {
-            check.drops.extend(query::with_retries(connection, || {
-                drop_check.findings(&reader, &check.measurement)
-            })?);
-            check
-                .stalls
-                .extend(query::with_retries(connection, || stall_check.stalls(&reader, &check.measurement))?);
-        }
-
-        Ok(check)
-    }
-
-    /// The exporter goes on if the state cannot be read, with that as its finding.
-    fn capture_findings(
-        &self,
-        connection: &Connection,
-        lags: &[streaming_records::Lag],
-    ) -> cli::Result<Vec<Finding>> {
-        match self.captures.as_ref().map_or(Ok(Vec::new()), |captures| captures.findings(connection, lags)) {
-            Err(error) if self.exporter.is_some() => {
-                Ok(vec![captures::STUCK.unknown("captures", &error.to_string())])
-            }
-            result => result,
-        }
-    }
-
-    /// Returns the result of an interrupted run. A signal is the normal end of `--watch`; in all other cases
-    /// it is unknown whether a limit would have stayed exceeded.
-    fn interrupted_result(&self) -> cli::Result {
-        match self.watch_interval {
-            Some(_) if !self.stop.is_timed_out() => Ok(Answer::Yes),
-            _ => Err(Error::unavailable("watching", self.stop.reason())),
-        }
-    }
-
-    /// Sleeps until the next check, and without `--watch` at least `min_pause`. Returns true if the run must stop instead.
-    fn wait_for_next_check(&self, min_pause: Duration, out: &Out) -> bool {
-        // Check often enough to measure the `--for` duration to within a twentieth.
-        let default_interval =
-            (self.hold_duration / 20).clamp(Duration::from_millis(100), Duration::from_secs(10));
-        self.stop.sleep(self.watch_interval.unwrap_or(default_interval.max(min_pause))) || out.is_closed()
-    }
+    query.topics.clone_from(&args.topics);
+    query.include_newest_age |= limits.freshness.is_some() || args.listen.is_some();
+    Ok(query)
 }
