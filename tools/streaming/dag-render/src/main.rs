@@ -119,7 +119,7 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
 use files::Attributes;
 use pipeline::{Pipeline, Sink};
-use records::FileRecord;
+use records::{FileRecord, host_files};
 
 use crate::pod::Site;
 use crate::steps::{Planner, WorkerPaths};
@@ -182,6 +182,11 @@ impl Target {
             Self::Systemd => "/etc/systemd/system",
         }
     }
+
+    /// Returns the path of a file for `--out` or `--check`. Only systemd's units are several files in a directory.
+    fn file_path(self, option: &Path, name: &str) -> PathBuf {
+        if self == Self::Systemd { option.join(name) } else { option.to_owned() }
+    }
 }
 
 /// The size limit of the file that `--check` reads.
@@ -191,6 +196,7 @@ fn parse_start_date(text: &str) -> Result<String, String> {
     let digit_pattern = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
     let month = text.get(5..7).unwrap_or_default();
     let day = text.get(8..10).unwrap_or_default();
+
     let is_valid =
         digit_pattern.eq(*b"0000-00-00") && ("01"..="12").contains(&month) && ("01"..="28").contains(&day);
     if is_valid {
@@ -211,14 +217,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Err(Error::invalid_all(format!("reading {}", args.pipeline), errors));
     }
 
-    for sink in &pipeline.sinks {
-        if matches!(sink, Sink::Lake(lake) if lake.retain.is_none()) {
-            cli::warn_with_hint(
-                format!("{} keeps its old snapshots and their files", sink.name()),
-                "`retain: 7d` expires them after a week",
-            );
-        }
-    }
+    warn_of_unlimited_lakes(&pipeline);
 
     let nifi = pipeline.nifi.clone();
     let files = render(args, pipeline)?;
@@ -228,74 +227,102 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
     }
 
-    // Only systemd's units are several files.
-    let place = |path: &Path, name: &str| {
-        if args.target == Target::Systemd { path.join(name) } else { path.to_owned() }
-    };
-    let mut is_current = true;
-    for (name, content) in &files {
-        if let Some(path) = args.check.as_ref().map(|path| place(path, name)) {
-            let is_missing_unit = args.target == Target::Systemd && !path.exists();
-            is_current &= !is_missing_unit
-                && files::read(&path, MAX_FILE_BYTES).context(format!("reading {}", path.display()))?
-                    == content.as_bytes();
+    let mut are_current = true;
+    for (name, content) in files {
+        if let Some(check_path) = &args.check {
+            are_current &= is_current(args.target, check_path, &name, &content)?;
         } else if let Some(out_path) = &args.out {
-            let path = place(out_path, name);
-            let context = format!("writing {}", path.display());
-            if args.target == Target::Systemd {
-                std::fs::create_dir_all(out_path).context(&context)?;
-            }
-            files::replace(&path, content.as_bytes(), &Attributes::mode(0o644)).context(context)?;
+            write_file(args.target, out_path, &name, &content)?;
         } else if args.json {
-            let path = format!("{}/{name}", args.target.directory());
-            let sha256 = files::sha256_hex(content.as_bytes());
-            out.emit(&FileRecord {
-                node: None,
-                path,
-                mode: "0644".to_owned(),
-                sha256,
-                content: content.clone(),
-            })?;
+            out.emit(&file_record(args.target, &name, content))?;
         } else {
             out.write(content.as_bytes())?;
         }
     }
 
-    Ok(Answer::from(is_current))
+    Ok(Answer::from(are_current))
+}
+
+fn warn_of_unlimited_lakes(pipeline: &Pipeline) {
+    for sink in &pipeline.sinks {
+        if let Sink::Lake(lake) = sink
+            && lake.retain.is_none()
+        {
+            cli::warn_with_hint(
+                format!("{} keeps its old snapshots and their files", sink.name()),
+                "`retain: 7d` expires them after a week",
+            );
+        }
+    }
+}
+
+/// Whether the stored file has this content. A missing unit is a difference; another missing file is an error.
+fn is_current(target: Target, check_path: &Path, name: &str, content: &str) -> cli::Result<bool> {
+    let path = target.file_path(check_path, name);
+    if target == Target::Systemd && !path.exists() {
+        return Ok(false);
+    }
+
+    let stored = files::read(&path, MAX_FILE_BYTES).context(format!("reading {}", path.display()))?;
+    Ok(stored == content.as_bytes())
+}
+
+fn write_file(target: Target, out_path: &Path, name: &str, content: &str) -> cli::Result<()> {
+    let path = target.file_path(out_path, name);
+    let context = format!("writing {}", path.display());
+    if target == Target::Systemd {
+        std::fs::create_dir_all(out_path).context(&context)?;
+    }
+
+    files::replace(&path, content.as_bytes(), &Attributes::mode(0o644)).context(context)?;
+    Ok(())
+}
+
+fn file_record(target: Target, name: &str, content: String) -> FileRecord {
+    let path = format!("{}/{name}", target.directory());
+    let sha256 = files::sha256_hex(content.as_bytes());
+    FileRecord { node: None, path, mode: "0644".to_owned(), sha256, content }
 }
 
 /// Returns the name and the content of each file.
 fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, String)>> {
-    let name = pipeline.name.clone();
     if args.target == Target::Systemd && args.image.is_some() {
         return Err(Error::invalid("reading arguments", "systemd's units use no --image"));
     }
 
-    let site = args.image.as_ref().map(|image| Site::new(&mut pipeline, image, args)).transpose()?;
+    // For pods, this also changes the paths in the document to those of their mounts.
+    let name = pipeline.name.clone();
+    let site = match &args.image {
+        Some(image) => Some(Site::new(&mut pipeline, image, args)?),
+        None => None,
+    };
+
     let default_document = format!("/etc/bareplane/{name}.yaml");
-    let default_state_dir = format!("/var/lib/bareplane/{name}");
+    let default_state_dir = format!("{}/{name}", host_files::STATE_DIR);
     let host_paths = WorkerPaths {
         document: args.document.as_deref().unwrap_or(&default_document),
         state_dir: args.state.as_deref().unwrap_or(&default_state_dir),
     };
     let paths = if site.is_some() { pod::PATHS } else { host_paths };
+
     let planner = Planner {
         pipeline: &pipeline,
         paths,
         is_continuous: args.target != Target::Airflow,
         has_pods: site.is_some(),
     };
-
     let mut steps = planner.build();
-    let jobs =
-        if args.target == Target::Airflow { planner.take_continuous_jobs(&mut steps) } else { Vec::new() };
 
-    Ok(match (args.target, &site) {
-        (Target::Airflow, _) => vec![(
-            format!("{name}.py"),
-            airflow::render(&pipeline, [&steps, &jobs], site.as_ref(), paths, &args.start),
-        )],
-        (_, Some(site)) => vec![(format!("{name}.yaml"), kubernetes::render(site, &steps))],
-        (_, None) => systemd::render(&pipeline, &steps, paths.state_dir)?,
-    })
+    if args.target == Target::Airflow {
+        let jobs = planner.take_continuous_jobs(&mut steps);
+        let dag = airflow::render(&pipeline, [&steps, &jobs], site.as_ref(), paths, &args.start);
+        return Ok(vec![(format!("{name}.py"), dag)]);
+    }
+
+    // The target kubernetes requires `--image`, and systemd refuses it.
+    if let Some(site) = &site {
+        let manifest = kubernetes::render(site, &steps);
+        return Ok(vec![(format!("{name}.yaml"), manifest)]);
+    }
+    systemd::render(&pipeline, &steps, paths.state_dir)
 }

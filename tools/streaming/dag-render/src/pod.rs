@@ -6,6 +6,7 @@ use std::path::Path;
 
 use cli::{Context, Error, Input};
 use pipeline::{Pipeline, Size, Workload};
+use records::host_files;
 use serde_json::{Value, json};
 
 use crate::Args;
@@ -13,7 +14,7 @@ use crate::relocate::{CONFIG_DIR, DATA_DIR, References, SECRETS_DIR};
 use crate::steps::{Argv, DBT_ID, Step, WorkerPaths, argv};
 
 pub(crate) const PATHS: WorkerPaths =
-    WorkerPaths { document: "/etc/bareplane/pipeline.yaml", state_dir: "/var/lib/bareplane" };
+    WorkerPaths { document: "/etc/bareplane/pipeline.yaml", state_dir: host_files::STATE_DIR };
 /// The directory of a pod into which a Spark job is rendered.
 pub(crate) const SPARK_DIR: &str = "/tmp/spark";
 

@@ -1,8 +1,15 @@
 //! Derives the tasks of a pipeline: their commands and their dependencies.
+//!
+//! This module has the order of the tasks, and the parts that all commands share. Each submodule builds one kind.
+
+mod checks;
+mod sinks;
+mod sources;
+mod transforms;
 
 use std::collections::BTreeSet;
 
-use pipeline::{Capture, Engine, Pipeline, Sink, Source, Span, TopicStep};
+use pipeline::{Pipeline, Sink, Span};
 
 /// The paths that tasks use where they run.
 #[derive(Clone, Copy)]
@@ -13,13 +20,11 @@ pub(crate) struct WorkerPaths<'a> {
     pub(crate) state_dir: &'a str,
 }
 
-/// The length limit of a task ID. Airflow allows 250 bytes, but IDs are also used in file names, with an
-/// extension.
-const MAX_ID_BYTES: usize = 200;
-
 pub(crate) const PAGE_ID: &str = "refresh.page";
 pub(crate) const DBT_ID: &str = "build.dbt";
-const PAGE_INTERVAL: Span = Span::from_millis(300_000);
+const TOPICS_CHECK_ID: &str = "check.topics";
+const LAG_CHECK_ID: &str = "check.lag";
+
 const MINUTE: Span = Span::from_millis(60_000);
 
 pub(crate) type Argv = Vec<String>;
@@ -64,6 +69,17 @@ impl Step {
             several => argv("bash -o pipefail -c", [&shell_pipe(several)]),
         }
     }
+
+    /// Follows the upstream tasks of `removed`, if it has followed that task.
+    fn bypass(&mut self, removed: &Self) {
+        if !self.upstream.contains(&removed.id) {
+            return;
+        }
+
+        let others = self.upstream.iter().filter(|id| **id != removed.id);
+        let ids: BTreeSet<_> = others.chain(&removed.upstream).cloned().collect();
+        self.upstream = ids.into_iter().collect();
+    }
 }
 
 /// Returns the reasons why a pipeline cannot be run.
@@ -80,10 +96,15 @@ pub(crate) fn argv<const N: usize>(text: &str, verbatim: [&str; N]) -> Argv {
     text.split(' ').chain(verbatim).map(str::to_owned).collect()
 }
 
+/// Returns a command as a line of shell.
+fn shell_line(command: &[String]) -> String {
+    let words: Vec<_> = command.iter().map(|arg| values::quoting::shell_word(arg)).collect();
+    words.join(" ")
+}
+
 fn shell_pipe(commands: &[Argv]) -> String {
-    let line =
-        |args: &Argv| args.iter().map(|arg| values::quoting::shell_word(arg)).collect::<Vec<_>>().join(" ");
-    commands.iter().map(line).collect::<Vec<_>>().join(" | ")
+    let lines: Vec<_> = commands.iter().map(|command| shell_line(command)).collect();
+    lines.join(" | ")
 }
 
 fn new_step(id: &str, owner: &str, command: Argv, upstream: Vec<String>) -> Step {
@@ -100,10 +121,11 @@ pub(crate) struct Planner<'a> {
 }
 
 impl Planner<'_> {
+    /// Returns all tasks, each after its upstream tasks.
     pub(crate) fn build(&self) -> Vec<Step> {
         let mut steps = Vec::new();
         if !self.is_continuous {
-            steps.push(new_step("check.topics", "", self.command("kafka-topics check"), vec![]));
+            steps.push(new_step(TOPICS_CHECK_ID, "", self.command("kafka-topics check"), vec![]));
         }
 
         steps.extend(self.nifi_steps());
@@ -117,6 +139,7 @@ impl Planner<'_> {
 
         steps.push(self.lag_step(&steps));
         steps.extend(self.page_step(&steps));
+
         let verifiers = self.result_verifier_steps(&steps);
         for sink in &self.pipeline.sinks {
             if let Sink::Lake(lake) = sink {
@@ -132,15 +155,18 @@ impl Planner<'_> {
     /// Takes the jobs that Airflow keeps running out of a DAG. The tasks after them then follow those before them.
     pub(crate) fn take_continuous_jobs(&self, steps: &mut Vec<Step>) -> Vec<Step> {
         let mut jobs = Vec::new();
-        let is_job = |step: &Step| self.pipeline.spark.continuous && self.pipeline.is_spark_step(&step.id);
-        while let Some(index) = steps.iter().position(is_job) {
+        if !self.pipeline.spark.continuous {
+            return jobs;
+        }
+
+        let service_planner = Planner { is_continuous: true, ..*self };
+        while let Some(index) = steps.iter().position(|step| self.pipeline.is_spark_step(&step.id)) {
             let job = steps.remove(index);
-            for step in steps.iter_mut().filter(|step| step.upstream.contains(&job.id)) {
-                let others = step.upstream.iter().filter(|id| **id != job.id);
-                step.upstream =
-                    others.chain(&job.upstream).cloned().collect::<BTreeSet<_>>().into_iter().collect();
+            for step in steps.iter_mut() {
+                step.bypass(&job);
             }
-            let command = Planner { is_continuous: true, ..*self }.spark_command(&job.id);
+
+            let command = service_planner.spark_command(&job.id);
             jobs.push(Step { commands: vec![command], upstream: Vec::new(), ..job });
         }
 
@@ -166,384 +192,21 @@ impl Planner<'_> {
 
     /// Returns the check that a step has not changed its engine. The DAG has a task for that.
     fn engine_check(&self, step: &str) -> Vec<Argv> {
-        self.is_continuous.then(|| self.step_command("kafka-topics check", step)).into_iter().collect()
+        if self.is_continuous { vec![self.step_command("kafka-topics check", step)] } else { Vec::new() }
     }
 
     /// Returns the tasks that write these topics, or else the first task.
     fn writers(&self, topics: &[String]) -> Vec<String> {
         let writers = topics.iter().flat_map(|topic| self.pipeline.graph().writers(topic));
         let mut ids: BTreeSet<_> = writers.map(|step| step.name.clone()).collect();
+
         // A topic without another writer may be that of a captured table.
         if ids.len() < topics.len() {
             ids.extend(self.pipeline.captures.iter().map(|capture| capture.name.clone()));
         }
-        if ids.is_empty() { vec!["check.topics".to_owned()] } else { ids.into_iter().collect() }
+
+        if ids.is_empty() { vec![TOPICS_CHECK_ID.to_owned()] } else { ids.into_iter().collect() }
     }
-
-    /// Builds a command in which `source` runs `consumers` through `--into` and saves its position, so that a retry
-    /// repeats the rows that they have not acknowledged.
-    fn checkpointed_pipe(&self, source: Argv, id: &str, consumers: &[Argv]) -> Argv {
-        [source, argv("--state", [&self.state_file(id, "state"), "--into", &shell_pipe(consumers)])].concat()
-    }
-
-    /// Returns the tasks that apply the flow and run each of its sources, or the service that starts and watches it.
-    fn nifi_steps(&self) -> Vec<Step> {
-        let Pipeline { name, nifi, schedule, .. } = self.pipeline;
-        let sources: Vec<_> = self.pipeline.nifi_sources().map(|source| &source.name).collect();
-        if sources.is_empty() {
-            return Vec::new();
-        }
-
-        // The command must have time to stop the flow before Airflow stops the task.
-        let timeout = Some(
-            Span::from_millis(schedule.clone().unwrap_or_default().timeout.ms.div_ceil(10) * 9).to_string(),
-        );
-        let options = [
-            ("--url", &nifi.url),
-            ("--token-file", &nifi.token_file),
-            ("--user", &nifi.user),
-            ("--password", &nifi.password.as_ref().map(ToString::to_string)),
-            ("--cert-file", &nifi.cert_file),
-            ("--ca-file", &nifi.ca_file),
-            ("--timeout", &timeout),
-        ];
-
-        let server: Argv = options
-            .iter()
-            .filter_map(|(option, value)| Some(argv(option, [value.as_ref()?])))
-            .flatten()
-            .collect();
-        let apply = [self.command("nifi-flow apply"), argv("--keep", [self.paths.state_dir]), server.clone()]
-            .concat();
-        let control = |verb: &str| [argv("nifi-flow", [verb, name]), server.clone()].concat();
-
-        if self.is_continuous {
-            let preparations = sources
-                .iter()
-                .flat_map(|source| self.engine_check(source))
-                .chain([apply, control("start")])
-                .collect();
-            return vec![Step {
-                preparations,
-                cadence: Cadence::Every(MINUTE),
-                ..new_step("check.nifi", "", control("status"), vec![])
-            }];
-        }
-
-        let run = |source: &&String| {
-            new_step(
-                source,
-                source,
-                [control("run"), argv("--step", [source])].concat(),
-                vec!["apply.nifi".to_owned()],
-            )
-        };
-        let steps =
-            [new_step("apply.nifi", "", apply, self.writers(&[]))].into_iter().chain(sources.iter().map(run));
-        steps.map(|step| Step { retries_any_failure: true, ..step }).collect()
-    }
-
-    fn capture_step(&self, Capture { name, .. }: &Capture) -> Step {
-        let command = [self.step_command("db-capture run", name), self.in_dag(argv("--until now", []))];
-        new_step(name, name, command.concat(), self.writers(&[]))
-    }
-
-    /// Returns the task that compares the copies. It belongs to a lake if there is one, whose volume it may need.
-    fn verifier_step(&self, capture: &Capture) -> Option<Step> {
-        let sinks: Vec<_> = self.pipeline.sinks_of(capture).collect();
-        let owner = sinks
-            .iter()
-            .min_by_key(|sink| !matches!(sink, Sink::Lake(lake) if lake.url.starts_with("file:")))?;
-        let command =
-            [self.step_command("copy-diff --follow", &capture.name), self.in_dag(argv("--until end", []))];
-        let upstream = sinks.iter().map(|sink| sink.name().to_owned()).collect();
-        Some(new_step(&capture.verifier_name(), owner.name(), command.concat(), upstream))
-    }
-
-    /// Returns a task for each sink that compares its results with their topics.
-    fn result_verifier_steps(&self, steps: &[Step]) -> Vec<Step> {
-        let mut verifiers = Vec::new();
-        for sink in self.pipeline.sinks.iter().filter(|sink| !self.pipeline.compared_results(sink).is_empty())
-        {
-            let name = sink.name();
-            let upstream =
-                steps.iter().filter(|step| step.owner == name).map(|step| step.id.clone()).collect();
-            let step = new_step(
-                &format!("verify.{name}.results"),
-                name,
-                self.step_command("copy-diff", name),
-                upstream,
-            );
-            verifiers.push(Step { cadence: Cadence::Daily, ..step });
-        }
-
-        verifiers
-    }
-
-    fn dbt_step(&self) -> Option<Step> {
-        self.pipeline.dbt.as_ref()?;
-        let mut command = self.command("warehouse-load dbt-build");
-        if self.is_continuous {
-            // The health check reports a failed model. A restart would only build it sooner.
-            command = [argv("sh -c", [r#""$0" "$@" || [ $? = 1 ]"#]), command].concat();
-        }
-
-        let upstream =
-            self.pipeline.dbt_warehouses().iter().map(|warehouse| warehouse.name.clone()).collect();
-        let step = new_step(DBT_ID, "", command, upstream);
-        Some(Step { cadence: Cadence::Every(self.pipeline.dbt_interval()), ..step })
-    }
-
-    /// Returns the task of a source. It gets a volume only to import an earlier state.
-    fn source_step(&self, Source { name, .. }: &Source) -> Step {
-        let import = argv("--state", [&self.state_file(name, "state")]);
-        let command =
-            [self.step_command("db-capture run", name), import, self.in_dag(argv("--until now", []))];
-        Step {
-            preparations: self.engine_check(name),
-            has_state: self.pipeline.workloads.get(name).is_some_and(|workload| workload.storage.is_some()),
-            ..new_step(name, name, command.concat(), self.writers(&[]))
-        }
-    }
-
-    /// The job is rendered at each start, so that it is that of the document, as for all other steps.
-    fn spark_command(&self, name: &str) -> Argv {
-        let submit = |dir: &str| {
-            [
-                argv("sh", [&format!("{dir}/{}.{name}.sh", self.pipeline.name)]),
-                self.in_dag(argv("--once", [])),
-            ]
-            .concat()
-        };
-        if self.has_pods {
-            return submit(crate::pod::SPARK_DIR);
-        }
-
-        let checkpoint = self
-            .pipeline
-            .spark
-            .checkpoint_of(name)
-            .unwrap_or_else(|| format!("file:{}/{name}", self.paths.state_dir));
-
-        let job_dir = self.state_file(name, "job");
-        let options = argv("--checkpoint", [&checkpoint, "--out", &job_dir]);
-        let render = [self.step_command("spark-render", name), options].concat();
-        argv("sh -c", [&format!("{} && exec {}", shell_pipe(&[render]), shell_pipe(&[submit(&job_dir)]))])
-    }
-
-    /// Returns the lakes in which a query looks up rows, each with whether it also stores results.
-    fn lookup_lakes(&self, query: &str) -> BTreeSet<(&String, bool)> {
-        let lookups =
-            self.pipeline.queries.iter().filter(|it| it.name == query).flat_map(|it| it.lookups.values());
-        let lakes = lookups.filter_map(|lookup| self.pipeline.lake_of(lookup));
-        lakes.map(|lake| (&lake.name, lake.from.iter().any(|topic| self.is_result(topic)))).collect()
-    }
-
-    fn is_result(&self, topic: &str) -> bool {
-        self.pipeline.topic_steps().iter().any(|step| step.to == topic)
-    }
-
-    /// A lake that stores results waits for the queries. If they look up rows in it, it also runs before them.
-    fn early_lake_steps(&self) -> Vec<Step> {
-        let lakes: BTreeSet<_> =
-            self.pipeline.queries.iter().flat_map(|query| self.lookup_lakes(&query.name)).collect();
-        let sinks = self
-            .pipeline
-            .sinks
-            .iter()
-            .filter(|sink| !self.is_continuous && lakes.contains(&(&sink.name().to_owned(), true)));
-
-        let early = |sink: &Sink| {
-            let topics: Vec<_> =
-                sink.topics().iter().filter(|topic| !self.is_result(topic)).cloned().collect();
-            let step = self.sink_steps(sink).pop()?;
-            Some(Step {
-                id: format!("lookups.{}", step.id),
-                upstream: self.writers(&topics),
-                outlasts_failures: false,
-                ..step
-            })
-        };
-        sinks.filter_map(early).collect()
-    }
-
-    fn topic_step(&self, TopicStep { name, from, engine, windows, .. }: &TopicStep) -> Step {
-        let group = format!("{}.{name}", self.pipeline.name);
-        let is_spark = *engine == Engine::Spark;
-        let command = if is_spark {
-            self.spark_command(name)
-        } else if let Some(windows) = windows {
-            // Without `--txn-id`, each replica chooses its own.
-            [
-                self.step_command("stream-agg", name),
-                argv(if windows.skip_changes { "--kafka --on-change skip" } else { "--kafka" }, []),
-                self.in_dag(argv("--until end --txn-id", [&group])),
-            ]
-            .concat()
-        } else {
-            [self.step_command("record-clean --kafka", name), self.in_dag(argv("--until end", []))].concat()
-        };
-
-        let mut upstream = self.writers(&from.iter().copied().cloned().collect::<Vec<_>>());
-        for (lake, has_results) in self.lookup_lakes(name) {
-            upstream.push(if has_results { format!("lookups.{lake}") } else { lake.clone() });
-        }
-
-        let step = new_step(name, name, command, upstream);
-        Step {
-            preparations: windows.map_or_default(|_| self.engine_check(name)),
-            retries_any_failure: is_spark,
-            has_state: is_spark && self.pipeline.spark.checkpoints.is_none(),
-            ..step
-        }
-    }
-
-    fn sink_steps(&self, sink: &Sink) -> Vec<Step> {
-        let name = sink.name();
-        let group = self.pipeline.sink_group(sink);
-        if let Some(capture) = sink.capture() {
-            let words =
-                if matches!(sink, Sink::Lake(_)) { "lake-sink --in topics" } else { "warehouse-load apply" };
-            let command = [self.step_command(words, name), self.in_dag(argv("--until end", []))];
-            return vec![new_step(name, name, command.concat(), vec![capture.to_owned()])];
-        }
-
-        let key_value_step = |topic: &String| {
-            let id = if sink.topics().len() == 1 {
-                name.to_owned()
-            } else {
-                shorten_id(format!("{name}.{topic}"))
-            };
-
-            let progress = if self.is_continuous {
-                argv("--group", [&group])
-            } else {
-                argv("--until end --progress-group", [&self.pipeline.progress_group(sink)])
-            };
-            let reader =
-                [self.command("kafka-relay"), progress, argv("--from", [&format!("topic:{topic}")])].concat();
-            let command =
-                self.checkpointed_pipe(reader, &id, &[self.step_command("nosql-put --messages", name)]);
-            Step {
-                has_state: !self.is_continuous,
-                ..new_step(&id, name, command, self.writers(std::slice::from_ref(topic)))
-            }
-        };
-
-        let result_topics: Vec<_> = self.pipeline.copied_results(sink).into_iter().cloned().collect();
-        match sink {
-            Sink::Lake(lake) => {
-                let command = [
-                    self.step_command("lake-sink", name),
-                    argv("--in topics --group", [&group]),
-                    self.in_dag(argv("--until end", [])),
-                ];
-                let upstream = self.writers(&lake.from);
-                // A database that is down holds back only its own topics.
-                vec![Step {
-                    outlasts_failures: upstream.len() > 1,
-                    ..new_step(name, name, command.concat(), upstream)
-                }]
-            }
-            Sink::Nosql(nosql) => nosql.from.iter().map(key_value_step).collect(),
-            Sink::Warehouse(warehouse) if result_topics.is_empty() => {
-                let command = self.step_command("warehouse-load apply", name);
-                let step = new_step(name, name, command, vec![warehouse.from.clone()]);
-                vec![Step { cadence: Cadence::Every(MINUTE), ..step }]
-            }
-            Sink::Warehouse(warehouse) => {
-                let command =
-                    [self.step_command("warehouse-load apply", name), self.in_dag(argv("--until end", []))];
-                let mut upstream = self.writers(&result_topics);
-                if self.pipeline.warehouse_topics(warehouse).len() > result_topics.len() {
-                    upstream.push(warehouse.from.clone());
-                }
-                vec![Step {
-                    outlasts_failures: upstream.len() > 1,
-                    ..new_step(name, name, command.concat(), upstream)
-                }]
-            }
-        }
-    }
-
-    /// Returns the health check, which follows all other tasks.
-    fn lag_step(&self, steps: &[Step]) -> Step {
-        let leaves = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));
-        let upstream = leaves.map(|step| step.id.clone()).collect();
-        let step = new_step("check.lag", "", self.command("kafka-lag"), upstream);
-        Step { cadence: Cadence::Every(MINUTE), outlasts_failures: true, ..step }
-    }
-
-    /// Returns the task that refreshes the page. It belongs to a lake, whose volume it may need.
-    fn page_step(&self, steps: &[Step]) -> Option<Step> {
-        let lakes: Vec<_> = self
-            .pipeline
-            .page
-            .as_ref()?
-            .charts
-            .iter()
-            .filter_map(|chart| self.pipeline.chart_lake(chart))
-            .collect();
-
-        let owner = lakes.iter().find(|lake| lake.url.starts_with("file:")).map_or("", |lake| &lake.name);
-        // The page shows what kafka-lag finds, so its status does not count.
-        let script = shell_pipe(&[
-            [self.command("kafka-lag"), argv("--for 0s", [])].concat(),
-            self.command("lake-query page"),
-        ]);
-        let is_stored = |step: &&Step| {
-            step.id == DBT_ID || self.pipeline.sinks.iter().any(|sink| sink.name() == step.owner)
-        };
-        let upstream = steps.iter().filter(is_stored).map(|step| step.id.clone()).collect();
-        let step = new_step(PAGE_ID, owner, argv("sh -c", [&script]), upstream);
-        Some(Step { cadence: Cadence::Every(PAGE_INTERVAL), outlasts_failures: true, ..step })
-    }
-
-    /// Adds a lake's check, expiry and compaction. In a DAG, no row expires before the warehouses have it.
-    fn add_maintenance(&self, lake: &pipeline::Lake, steps: &mut Vec<Step>) {
-        let name = &lake.name;
-        let task = |verb: &str, words: &str, upstream| {
-            new_step(&format!("{verb}.{name}"), name, self.step_command(words, name), upstream)
-        };
-        let expires = lake.retain.is_some() || lake.expire_rows.is_some();
-        let words = if expires { "lake-sink --compact --expire" } else { "lake-sink --compact" };
-        if self.is_continuous && lake.capture.is_some() {
-            let script = [words, "lake-sink --check"]
-                .map(|words| shell_pipe(&[self.step_command(words, name)]))
-                .join(" && ");
-            let step = new_step(&format!("maintain.{name}"), name, argv("sh -c", [&script]), Vec::new());
-            return steps.push(Step { cadence: Cadence::Daily, ..step });
-        }
-
-        let cadence = if self.is_continuous { Cadence::Daily } else { Cadence::Always };
-        let mut check = Step { cadence, ..task("check", "lake-sink --check", vec![name.clone()]) };
-
-        // The check reports on the comparison too, whose heartbeat is old after a pause until it has run again.
-        if let Some(capture) = lake.capture.as_ref().and_then(|name| self.pipeline.capture(name)) {
-            check.upstream.push(capture.verifier_name());
-            check.outlasts_failures = true;
-        }
-
-        steps.push(check);
-        let readers = steps
-            .iter()
-            .filter(|step| !["check.lag", PAGE_ID].contains(&&*step.id) && step.upstream.contains(name));
-        let mut upstream = readers.map(|step| step.id.clone()).collect();
-        if expires && lake.capture.is_none() && !self.is_continuous {
-            steps.push(task("expire", "lake-sink --expire", upstream));
-            upstream = vec![format!("expire.{name}")];
-        }
-        steps.push(Step { cadence: Cadence::Daily, ..task("compact", words, upstream) });
-    }
-}
-
-/// Truncates an ID that is too long, and appends a hash to keep it unique.
-fn shorten_id(id: String) -> String {
-    if id.len() <= MAX_ID_BYTES {
-        return id;
-    }
-    let hash = &files::sha256_hex(id.as_bytes())[..16];
-    format!("{}.{hash}", &id[..MAX_ID_BYTES - 1 - hash.len()])
 }
 
 #[cfg(test)]
