@@ -167,7 +167,7 @@
 //! that Spark cannot run; 3 a file could not be written, or Spark failed.
 
 // `step` and `query` build the configuration of a `Job`. `render` and `kubernetes` render its submit script and its
-// manifest. `check` and `query_check` judge a `local_run`.
+// manifest, and `output` prints or writes them. `check` and `query_check` judge a `local_run`.
 
 mod check;
 mod columns;
@@ -175,6 +175,7 @@ mod job;
 mod kubernetes;
 mod libraries;
 mod local_run;
+mod output;
 mod pods;
 mod query;
 mod query_check;
@@ -185,14 +186,10 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use cli::{Answer, Context, Error, Input, Out};
-use files::Attributes;
-use records::FileRecord;
+use cli::{Answer, Error, Input, Out};
+use pipeline::Pipeline;
 
 use crate::job::Job;
-use crate::libraries::Library;
-use crate::pods::PodBuilder;
-use crate::render::SubmitOptions;
 use crate::step::Step;
 
 #[derive(Parser)]
@@ -324,10 +321,24 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (mut document, text) = args
-        .pipeline
-        .parse_document(|text| pipeline::parse(text).map(|document| (document, text.to_owned())))?;
-    document.spark.version = args.spark.clone().or(document.spark.version);
+    let (mut document, text) = args.pipeline.parse_document(|text| {
+        let document = pipeline::parse(text);
+        document.map(|document| (document, text.to_owned()))
+    })?;
+    complete_document(&mut document, args)?;
+
+    let query_index = document.queries.iter().position(|query| query.name == args.step);
+    match query_index {
+        Some(index) => run_query(args, &document, &text, index, out),
+        None => run_window(args, &document, out),
+    }
+}
+
+/// Adds `--spark`, and the platform's brokers and login.
+fn complete_document(document: &mut Pipeline, args: &Args) -> cli::Result<()> {
+    if let Some(version) = &args.spark {
+        document.spark.version = Some(version.clone());
+    }
 
     if let Some(kafka) = &mut document.kafka {
         if kafka.takes_platform_login() {
@@ -335,125 +346,34 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         kafka.brokers = args.platform.kafka_brokers(&kafka.brokers)?;
     }
+    Ok(())
+}
 
+/// Renders or checks the query with this index. `text` is that of the document, for the lines of findings.
+fn run_query(args: &Args, document: &Pipeline, text: &str, index: usize, out: &mut Out) -> cli::Result {
     let context = format!("reading {}", args.pipeline);
-    if let Some((index, query)) =
-        document.queries.iter().enumerate().find(|(_, query)| query.name == args.step)
-    {
-        let job = query::job(&document, query).map_err(|reason| Error::invalid(context, reason))?;
-        return match &args.check_run {
-            Some(sample) => {
-                out.emit_findings(query_check::check(args, &text, (index, query), &job.python(), sample)?)
-            }
-            None => write_files(args, &document, job, out),
-        };
-    }
+    let query = &document.queries[index];
+    let job = query::job(document, query).map_err(|reason| Error::invalid(context, reason))?;
+    let Some(sample) = &args.check_run else { return output::write(args, document, job, out) };
 
-    let step = Step::new(&document, &args.step, args.late, args.time_unit, &context)?;
-    let job = Job::new(&document, &args.step, step.config.clone());
-    let Some(sample) = &args.check_run else { return write_files(args, &document, job, out) };
+    let findings = query_check::check(args, text, (index, query), &job.python(), sample)?;
+    out.emit_findings(findings)
+}
+
+/// Renders a window step, or compares its results with those of stream-agg.
+fn run_window(args: &Args, document: &Pipeline, out: &mut Out) -> cli::Result {
+    let context = format!("reading {}", args.pipeline);
+    let step = Step::new(document, &args.step, args.late, args.time_unit, &context)?;
+    let job = Job::new(document, &args.step, step.config.clone());
+    let Some(sample) = &args.check_run else { return output::write(args, document, job, out) };
+
     let native_results = check::run_native(&step, sample)?;
-    let output = local_run::run(&job.python(), &args.python, sample, *args.timeout)?;
-    let differences = check::differences(&step, &native_results, &check::spark_results(&step, &output)?);
-    for difference in differences.iter() {
+    let spark_output = local_run::run(&job.python(), &args.python, sample, *args.timeout)?;
+    let spark_results = check::spark_results(&step, &spark_output)?;
+
+    let differences = check::differences(&step, &native_results, &spark_results);
+    for difference in &differences {
         out.emit(difference)?;
     }
     Ok(Answer::from(differences.is_empty()))
-}
-
-/// Names what the manifest needs in the cluster.
-fn name_requirements(pods @ PodBuilder { name, job, .. }: &PodBuilder) {
-    for (key, path) in &job.files {
-        cli::info(format!("the Secret {name} needs the key {key}, from {path}"));
-    }
-    if pods.checkpoint_dir().is_some() {
-        cli::info(
-            "the checkpoint needs a storage class with ReadWriteMany; without one, use --checkpoint s3a://BUCKET/PATH",
-        );
-    }
-}
-
-/// A step that has run from such files has its checkpoint elsewhere, and must not start without it.
-fn refuse_earlier_files(args: &Args, job: &Job) -> cli::Result<()> {
-    let script = args.earlier.as_ref().map(|directory| directory.join(format!("{}.sh", job.name)));
-    match script {
-        Some(path) if path.exists() => Err(Error::invalid(
-            format!("reading {}", path.display()),
-            "a step no longer runs from such files",
-        )
-        .hint("put the place of its checkpoint into `spark.checkpoints`, and remove them")),
-        _ => Ok(()),
-    }
-}
-
-fn write_files(args: &Args, document: &pipeline::Pipeline, mut job: Job, out: &mut Out) -> cli::Result {
-    pipeline_options::warn_of_relative_paths(&args.pipeline, document.clone(), &job.python());
-    let checkpoint = args.checkpoint.clone().or(document.spark.checkpoint_of(&args.step));
-    let checkpoint = checkpoint.unwrap_or_else(|| format!("file:/var/lib/bareplane/{}", job.name));
-    let default_image = document.spark.image();
-    let workload = document.workloads.get(&args.step).cloned().unwrap_or_default();
-    refuse_earlier_files(args, &job)?;
-
-    let had_s3_library = job.libraries.contains(&Library::S3);
-    if checkpoint.starts_with("s3a:") {
-        job.libraries.insert(Library::S3);
-    }
-
-    let writes_submit = args.file == FileKind::Submit || args.out.is_some() || args.json;
-    if writes_submit && !document.spark.offline && !had_s3_library && job.libraries.contains(&Library::S3) {
-        cli::info(
-            "for the checkpoint, Spark will download hadoop-aws; if it has all jars, set `spark.offline: true`",
-        );
-    }
-
-    let packages: Result<Vec<_>, _> =
-        job.libraries.iter().map(|library| library.coordinates(document.spark.version())).collect();
-    let packages = packages.map_err(|reason| Error::invalid(format!("reading {}", args.pipeline), reason))?;
-    let options = SubmitOptions {
-        packages: if document.spark.offline { &[] } else { &packages },
-        checkpoint: &checkpoint,
-        image: args.image.as_deref().unwrap_or(&default_image),
-        executors: args.executors.or(workload.executors).unwrap_or(2),
-        should_run_once: args.once,
-    };
-
-    let pods = PodBuilder {
-        name: kubernetes::object_name(&job.name),
-        job: &job,
-        options: &options,
-        settings: &document.pods,
-        workload,
-    };
-    if args.file == FileKind::Kubernetes {
-        name_requirements(&pods);
-    }
-
-    let render_file = |kind: FileKind| match kind {
-        FileKind::Job => ("py", "0755", job.python()),
-        FileKind::Submit => ("sh", "0755", render::submit_script(&job.name, &options, &pods.workload)),
-        FileKind::Kubernetes => ("yaml", "0644", kubernetes::manifest(&pods)),
-        FileKind::Pom => ("xml", "0644", libraries::pom(&job.name, &packages)),
-    };
-    if args.out.is_none() && !args.json {
-        out.write(render_file(args.file).2.as_bytes())?;
-        return Ok(Answer::Yes);
-    }
-
-    for (extension, mode, content) in [FileKind::Job, FileKind::Submit, FileKind::Kubernetes].map(render_file)
-    {
-        let file_name = format!("{}.{extension}", job.name);
-        let Some(dir) = &args.out else {
-            let sha256 = files::sha256_hex(content.as_bytes());
-            let path = format!("/etc/bareplane/spark/{file_name}");
-            out.emit(&FileRecord { node: None, path, mode: mode.to_owned(), sha256, content })?;
-            continue;
-        };
-        let path = dir.join(file_name);
-        let context = format!("writing {}", path.display());
-        std::fs::create_dir_all(dir).context(&context)?;
-        let mode = u32::from_str_radix(mode, 8).unwrap_or(0o644);
-        files::replace(&path, content.as_bytes(), &Attributes::mode(mode)).context(context)?;
-    }
-
-    Ok(Answer::Yes)
 }
