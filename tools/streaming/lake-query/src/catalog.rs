@@ -85,8 +85,7 @@ impl TableSelection {
         // all.
         let mut table_names: Vec<_> = topics.iter().map(|topic| topic.table_name().to_lowercase()).collect();
         table_names.sort_unstable();
-        if let Some(table) = table_names.windows(2).find_map(|pair| (pair[0] == pair[1]).then_some(&pair[0]))
-        {
+        if let Some([table, _]) = table_names.array_windows().find(|[name, next]| name == next) {
             let reason = format!("several topics would be the table {table}");
             return Err(Error::invalid(format!("reading the lake {url}"), reason)
                 .hint("--table TOPIC names one of them; the next needs another --database"));

@@ -220,9 +220,10 @@ fn parse_parameter(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("a parameter is NAME=VALUE")?;
     let name = name.trim_prefix('$');
     let is_valid = !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-    is_valid
-        .then(|| (name.to_owned(), value.to_owned()))
-        .ok_or_else(|| "a name is letters, digits and `_`".to_owned())
+    if !is_valid {
+        return Err("a name is letters, digits and `_`".to_owned());
+    }
+    Ok((name.to_owned(), value.to_owned()))
 }
 
 fn main() -> ExitCode {
@@ -230,10 +231,9 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let deadline = args.query.timeout.map(|deadline| Instant::now() + Duration::from(deadline));
-    let stop = Arc::new(
-        StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
-    );
+    let deadline = args.query.timeout.map(|timeout| Instant::now() + Duration::from(timeout));
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline));
+    let stop = Arc::new(stop.context("catching signals")?);
 
     match &args.command {
         None => run_query(&args.query, args.format, &stop, out),
@@ -245,36 +245,56 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn run_query(args: &QueryArgs, format: Format, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
-    let query = Query::parse(&read_sql(&args.sql)?)?;
-    let mut parameters = BTreeMap::new();
-    for (name, value) in &args.parameters {
-        if parameters.insert(name.clone(), value.clone()).is_some() {
-            return Err(Error::invalid("reading arguments", format!("--param {name} has two values")));
-        }
-    }
-
+    let sql = read_sql(&args.sql)?;
+    let query = Query::parse(&sql)?;
+    let parameters = parameter_values(&args.parameters)?;
     check_parameters(&query, &parameters)?;
+
     let mut writer = ResultWriter::new(format, args.plot, args.title.clone(), out)?;
     if args.athena.athena {
-        let client = athena::AthenaClient::new(args.lake_args.aws.connection(aws::ATHENA)?, stop)?;
-        let (positional_sql, parameter_names) = query.to_positional();
-        let literals: Vec<_> =
-            parameter_names.iter().map(|name| athena::literal(&parameters[*name])).collect();
-        client.run_query(&args.athena, &positional_sql, &literals, &mut writer)?;
-        return writer.finish();
+        run_on_athena(args, &query, &parameters, stop, &mut writer)?;
+    } else {
+        run_on_lake(args, query, parameters, stop, &mut writer)?;
     }
+    writer.finish()
+}
 
-    let sources = sources::Sources::new(args.lake_args.open(&args.lake_args.location()?, stop)?, &query)?;
+fn run_on_athena(
+    args: &QueryArgs,
+    query: &Query,
+    parameters: &BTreeMap<String, String>,
+    stop: &Arc<StopSignal>,
+    writer: &mut ResultWriter,
+) -> cli::Result<()> {
+    let connection = args.lake_args.aws.connection(aws::ATHENA)?;
+    let client = athena::AthenaClient::new(connection, stop)?;
+
+    let (positional_sql, parameter_names) = query.to_positional();
+    let literals: Vec<_> = parameter_names.iter().map(|name| athena::literal(&parameters[*name])).collect();
+    client.run_query(&args.athena, &positional_sql, &literals, writer)
+}
+
+fn run_on_lake(
+    args: &QueryArgs,
+    query: Query,
+    parameters: BTreeMap<String, String>,
+    stop: &Arc<StopSignal>,
+    writer: &mut ResultWriter,
+) -> cli::Result<()> {
+    let location = args.lake_args.location()?;
+    let lake = args.lake_args.open(&location, stop)?;
+    let sources = sources::Sources::new(lake, &query)?;
     let request = engine::QueryRequest { query, parameters, max_memory_bytes: args.max_memory.bytes };
+
     let mut row = row::Row::default();
     let mut is_first_batch = true;
     engine::run_query(request, sources, stop, |batch| {
-        if std::mem::take(&mut is_first_batch) {
+        if is_first_batch {
+            is_first_batch = false;
             writer.set_columns(row::columns(&batch.schema()))?;
         }
         row::for_each(batch, &mut row, |row| writer.write_row(row))
-    })?;
-    writer.finish()
+    })
 }
 
 /// Returns `sql` itself if it contains whitespace. Otherwise reads the file that it names, or standard input
@@ -283,10 +303,21 @@ fn read_sql(sql: &str) -> cli::Result<String> {
     if sql.contains(char::is_whitespace) {
         return Ok(sql.to_owned());
     }
-    match sql.parse() {
-        Ok(input) => cli::Input::read_text(&input, MAX_SQL_BYTES),
-        Err(never) => match never {},
+
+    let Ok(input) = sql.parse::<cli::Input>();
+    input.read_text(MAX_SQL_BYTES)
+}
+
+/// Returns the values of `--param` by name. Fails if a name is given twice.
+fn parameter_values(parameters: &[(String, String)]) -> cli::Result<BTreeMap<String, String>> {
+    let mut values = BTreeMap::new();
+    for (name, value) in parameters {
+        let earlier_value = values.insert(name.clone(), value.clone());
+        if earlier_value.is_some() {
+            return Err(Error::invalid("reading arguments", format!("--param {name} has two values")));
+        }
     }
+    Ok(values)
 }
 
 /// Checks that every parameter of the query has a value, and that every value belongs to a parameter.
@@ -296,8 +327,8 @@ fn check_parameters(query: &Query, values: &BTreeMap<String, String>) -> cli::Re
         return Err(Error::invalid(PARSE_CONTEXT, format!("${name} has no value"))
             .hint(format!("--param {name}=VALUE")));
     }
-    match values.keys().find(|name| !parameter_names.contains(name.as_str())) {
-        Some(name) => Err(Error::invalid(PARSE_CONTEXT, format!("there is no ${name} for --param {name}"))),
-        None => Ok(()),
+    if let Some(name) = values.keys().find(|name| !parameter_names.contains(name.as_str())) {
+        return Err(Error::invalid(PARSE_CONTEXT, format!("there is no ${name} for --param {name}")));
     }
+    Ok(())
 }

@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn quotes_csv_fields_only_where_necessary() {
         let mut line = String::new();
-        for text in ["a", "", "b,c", "say \"hi\"", "two\nlines"].iter() {
+        for text in &["a", "", "b,c", "say \"hi\"", "two\nlines"] {
             push_csv_field(text, &mut line);
         }
         end_csv_line(&mut line);
