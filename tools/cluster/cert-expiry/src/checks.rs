@@ -195,7 +195,7 @@ impl CertificateChecker<'_> {
 
 /// Checks that each certificate in a chain is signed by the next, and the last by itself or a scanned CA.
 fn check_signatures(entry: &ChainEntry, scan: &Scan) -> Option<Finding> {
-    let broken_link = entry.chain.windows(2).position(|pair| !pair[0].is_signed_by(&pair[1]));
+    let broken_link = entry.chain.array_windows().position(|[subject, issuer]| !subject.is_signed_by(issuer));
     let last_certificate = &entry.chain[broken_link.unwrap_or(entry.chain.len() - 1)];
     let authorities = || {
         let certificates = |source| ChainEntry::certificates(source);

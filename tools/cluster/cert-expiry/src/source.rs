@@ -1,7 +1,6 @@
 //! Reads certificates from directories, files, kubeconfigs and TLS servers.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -24,10 +23,10 @@ pub(crate) enum Source {
 }
 
 impl FromStr for Source {
-    type Err = Infallible;
+    type Err = !;
 
     /// Parses `HOST:PORT` as a server unless such a path exists; any other text is a path.
-    fn from_str(text: &str) -> Result<Self, Infallible> {
+    fn from_str(text: &str) -> Result<Self, !> {
         Ok(match text.parse() {
             Ok(server) if !Path::new(text).exists() => Self::Server(server),
             _ => Self::Path(text.into()),

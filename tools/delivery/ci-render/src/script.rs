@@ -144,7 +144,7 @@ fn has_trace(pipelines: &[Pipeline]) -> bool {
         [name, arguments @ ..] if ["set", "sh", "bash"].contains(&name.as_str()) => {
             let is_flags = |word: &&String| word.starts_with('-') && !word.starts_with("--");
             arguments.iter().take_while(is_flags).any(|flags| flags.contains('x'))
-                || arguments.windows(2).any(|pair| pair[0].starts_with('-') && pair[1] == "xtrace")
+                || arguments.array_windows().any(|[flag, value]| flag.starts_with('-') && value == "xtrace")
         }
         _ => has_trace(&command.nested),
     })

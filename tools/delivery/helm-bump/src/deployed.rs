@@ -246,13 +246,15 @@ impl<'a> Branch<'a> {
 
     /// A log only grows, so a commit that shortens it, such as the revert of a rollback, has removed lines.
     fn recover_removed_lines(&self, timeline: &mut Timeline, image: &str) -> cli::Result<()> {
-        for (commits, sizes) in self.commits.windows(2).zip(self.log_sizes.windows(2)) {
-            if sizes[1] >= sizes[0] {
+        let steps = self.commits.array_windows().zip(self.log_sizes.array_windows());
+        for ([previous, commit], [previous_size, size]) in steps {
+            if size >= previous_size {
                 continue;
             }
-            let earlier = self.log_at(&commits[0].id)?;
+
+            let earlier = self.log_at(&previous.id)?;
             for withdrawal in Timeline::new(image, &earlier, Vec::new()).withdrawals() {
-                timeline.recover(&withdrawal.name, &earlier, Some(&commits[1].time));
+                timeline.recover(&withdrawal.name, &earlier, Some(&commit.time));
             }
         }
         Ok(())

@@ -1,6 +1,5 @@
 //! The HTTP server: accepts deliveries, and responds once they are on disk.
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -160,7 +159,7 @@ impl Receiver {
             let receiver = Arc::clone(&self);
             service_fn(move |request| {
                 let receiver = Arc::clone(&receiver);
-                async move { Ok::<_, Infallible>(receiver.respond(request, peer.ip()).await) }
+                async move { Ok::<_, !>(receiver.respond(request, peer.ip()).await) }
             })
         };
 

@@ -334,11 +334,11 @@ mod tests {
         assert_eq!((edited_image.labels.len(), edited_image.images.len()), (1, 1));
 
         // Both entries of each new index refer to the new child.
-        for pair in edited_image.revisions.windows(2) {
-            let index_json = String::from_utf8_lossy(&pair[1].bytes).into_owned();
+        for [child, index] in edited_image.revisions.array_windows() {
+            let index_json = String::from_utf8_lossy(&index.bytes).into_owned();
             assert!(
-                index_json.contains(pair[0].new_descriptor.digest.as_str())
-                    && !index_json.contains(pair[0].old_digest.as_str())
+                index_json.contains(child.new_descriptor.digest.as_str())
+                    && !index_json.contains(child.old_digest.as_str())
             );
         }
         assert!(edit_root(&roots[MAX_INDEX_DEPTH + 1]).is_err());

@@ -65,7 +65,7 @@ pub(crate) fn from_args(args: &Args, public: &[PublicFeed]) -> Result<Vec<Feed>>
     let mut names: Vec<&str> =
         feeds.iter().map(|feed| feed.name.as_str()).chain(public.iter().map(|feed| feed.name)).collect();
     names.sort_unstable();
-    if let Some([duplicate, ..]) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+    if let Some([duplicate, _]) = names.array_windows().find(|[name, next]| name == next) {
         let error = Error::invalid("reading feeds", format!("two feeds are named {duplicate:?}"));
         return Err(error.hint(format!("rename one of them: --osv NAME={duplicate}")));
     }
