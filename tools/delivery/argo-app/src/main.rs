@@ -87,12 +87,14 @@
 
 // `render` builds an Application manifest from options, and `document` parses and prints manifests. The other
 // subcommands run on the `plan_apply` engine, which reads and writes the cluster through `ApplicationStore`.
-// The store uses `metadata` to merge labels, annotations and finalizers, and `owner` to reject applications
-// that something else manages.
+// The store reads the server's replies with `live`. It uses `spec` to compare and patch specs, `metadata` to merge
+// labels, annotations and finalizers, and `owner` to reject applications that something else manages.
 mod document;
+mod live;
 mod metadata;
 mod owner;
 mod render;
+mod spec;
 mod store;
 
 use std::cell::RefCell;

@@ -14,7 +14,7 @@ pub(crate) const FILE_ANNOTATION: &str = "bareplane/file";
 /// The annotations that an apply adds; they never come from the user's file.
 pub(crate) const BOOKKEEPING_ANNOTATIONS: [&str; 2] = [MANAGED_ANNOTATION, FILE_ANNOTATION];
 /// The API server derives a field manager from the user agent.
-const FIELD_MANAGER: &str = "bareplane";
+pub(crate) const FIELD_MANAGER: &str = "bareplane";
 const MAP_SECTIONS: [&str; 2] = ["labels", "annotations"];
 const FINALIZERS: &str = "finalizers";
 
@@ -106,7 +106,7 @@ fn set_value(object: &mut Value, (section, key): &(String, String), value: Optio
 }
 
 /// Returns the field sets of the `managedFields` entries that this command wrote.
-pub(crate) fn own_field_sets(object: &Value) -> impl Iterator<Item = &Value> {
+fn own_field_sets(object: &Value) -> impl Iterator<Item = &Value> {
     let entries = object["metadata"]["managedFields"].as_array().into_iter().flatten();
     entries.filter(|entry| entry["manager"] == FIELD_MANAGER).map(|entry| &entry["fieldsV1"])
 }
