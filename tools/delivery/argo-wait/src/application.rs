@@ -1,8 +1,11 @@
 //! The fields of an Argo CD Application that this command reads.
 
+use std::time::SystemTime;
+
 use delivery_records::{App, BadResource};
 use kubernetes::ObjectMeta;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use values::time;
 
@@ -13,13 +16,14 @@ pub(crate) const REFRESH_ANNOTATION: &str = "argocd.argoproj.io/refresh";
 /// The same for the source hydrator. It stays on applications that have none.
 pub(crate) const HYDRATE_ANNOTATION: &str = "argocd.argoproj.io/hydrate";
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Application {
     pub(crate) metadata: ObjectMeta,
     pub(crate) spec: Spec,
     /// The requested operation, until it has finished.
-    pub(crate) operation: Option<Value>,
+    pub(crate) operation: Option<IgnoredAny>,
+    /// Empty until the controller has seen the application.
+    #[serde(default)]
     pub(crate) status: Status,
 }
 
@@ -28,9 +32,32 @@ pub(crate) struct Application {
 pub(crate) struct Spec {
     #[serde(flatten)]
     pub(crate) sources: Sources,
-    pub(crate) destination: Value,
+    pub(crate) destination: Destination,
     pub(crate) source_hydrator: Option<Hydrator>,
-    pub(crate) sync_policy: Value,
+    pub(crate) sync_policy: Option<SyncPolicy>,
+}
+
+/// The cluster that an application is deployed to, by its URL or by its name in Argo CD.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct Destination {
+    server: Option<String>,
+    name: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct SyncPolicy {
+    automated: Option<AutomatedSync>,
+    /// Copied into a sync request as it is, like `retry`.
+    pub(crate) sync_options: Value,
+    pub(crate) retry: Value,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct AutomatedSync {
+    /// `None` means true.
+    enabled: Option<bool>,
+    prune: Option<bool>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -122,10 +149,24 @@ pub(crate) struct Resource {
 /// Returns Argo CD's `revisions` field (several sources) or else its `revision` field (one source), as a
 /// list.
 fn revision_list(single: &str, multiple: Option<&Vec<String>>) -> Vec<String> {
-    match multiple {
-        Some(multiple) if !multiple.is_empty() => multiple.clone(),
-        _ if single.is_empty() => Vec::new(),
-        _ => vec![single.to_owned()],
+    if let Some(multiple) = multiple
+        && !multiple.is_empty()
+    {
+        return multiple.clone();
+    }
+
+    if single.is_empty() { Vec::new() } else { vec![single.to_owned()] }
+}
+
+fn parse_time(text: Option<&str>) -> Option<SystemTime> {
+    time::parse_system_time(text?)
+}
+
+impl Destination {
+    /// Whether it is the cluster in which Argo CD itself runs.
+    pub(crate) fn is_in_cluster(&self) -> bool {
+        self.server.as_deref() == Some("https://kubernetes.default.svc")
+            || self.name.as_deref() == Some("in-cluster")
     }
 }
 
@@ -138,14 +179,15 @@ impl SyncStatus {
 impl OperationState {
     /// Returns the revisions that the operation synced or, if it has no result, the requested ones.
     pub(crate) fn revisions(&self) -> Vec<String> {
-        let synced_revisions = self
-            .sync_result
-            .as_ref()
-            .map(|result| revision_list(&result.revision, result.revisions.as_ref()));
-        let sync_request = &self.request.sync;
-        synced_revisions
-            .filter(|revisions| !revisions.is_empty())
-            .unwrap_or_else(|| revision_list(&sync_request.revision, sync_request.revisions.as_ref()))
+        if let Some(result) = &self.sync_result {
+            let synced_revisions = revision_list(&result.revision, result.revisions.as_ref());
+            if !synced_revisions.is_empty() {
+                return synced_revisions;
+            }
+        }
+
+        let request = &self.request.sync;
+        revision_list(&request.revision, request.revisions.as_ref())
     }
 
     pub(crate) fn has_failed(&self) -> bool {
@@ -163,11 +205,13 @@ impl OperationState {
 
     /// Whether the operation is waiting for a hook that runs before the release is complete.
     pub(crate) fn is_running_early_hook(&self) -> bool {
-        let mut resources = self.sync_result.iter().filter_map(|result| result.resources.as_ref()).flatten();
-        self.finished_at.is_none()
-            && resources.any(|resource| {
-                ["PreSync", "Sync"].contains(&resource.hook_type.as_str()) && resource.hook_phase == "Running"
-            })
+        self.finished_at.is_none() && self.resources().iter().any(Resource::is_running_early_hook)
+    }
+
+    /// Returns the resources that the operation has handled so far.
+    fn resources(&self) -> &[Resource] {
+        let Some(result) = &self.sync_result else { return &[] };
+        result.resources.as_deref().unwrap_or_default()
     }
 }
 
@@ -175,27 +219,43 @@ impl Application {
     /// Whether a sync is requested, is running, or finished after the last reconciliation. In these cases the
     /// rest of the status is stale.
     pub(crate) fn is_syncing(&self) -> bool {
-        let Some(last_operation) = &self.status.operation_state else { return self.operation.is_some() };
-        let parse_time = |text: &Option<String>| text.as_deref().and_then(time::parse_system_time);
-        let finished_at = parse_time(&last_operation.finished_at);
-        let reconciled_at = parse_time(&self.status.reconciled_at);
+        if self.operation.is_some() {
+            return true;
+        }
+
+        let Some(last_operation) = &self.status.operation_state else { return false };
+        let Some(finished_at) = parse_time(last_operation.finished_at.as_deref()) else { return true };
+
         // No reconciliation follows a dry run.
-        self.operation.is_some()
-            || finished_at.is_none()
-            || !last_operation.is_dry_run() && reconciled_at < finished_at
+        if last_operation.is_dry_run() {
+            return false;
+        }
+
+        let reconciled_at = parse_time(self.status.reconciled_at.as_deref());
+        reconciled_at.is_none_or(|reconciled_at| reconciled_at < finished_at)
     }
 
     /// Whether a refresh from the repository is pending.
     pub(crate) fn is_refreshing(&self) -> bool {
         let annotations = &self.metadata.annotations;
-        annotations.contains_key(REFRESH_ANNOTATION)
-            || self.spec.source_hydrator.is_some() && annotations.contains_key(HYDRATE_ANNOTATION)
+        let is_hydrating =
+            self.spec.source_hydrator.is_some() && annotations.contains_key(HYDRATE_ANNOTATION);
+        annotations.contains_key(REFRESH_ANNOTATION) || is_hydrating
     }
 
     /// Whether Argo CD syncs the application on its own.
     pub(crate) fn has_auto_sync(&self) -> bool {
-        let automated = &self.spec.sync_policy["automated"];
-        automated.is_object() && automated["enabled"] != false
+        self.auto_sync().is_some()
+    }
+
+    /// Whether it does so, and then deletes the resources that the repository no longer has.
+    pub(crate) fn has_auto_prune(&self) -> bool {
+        self.auto_sync().is_some_and(|automated| automated.prune == Some(true))
+    }
+
+    fn auto_sync(&self) -> Option<&AutomatedSync> {
+        let automated = self.spec.sync_policy.as_ref()?.automated.as_ref()?;
+        if automated.enabled == Some(false) { None } else { Some(automated) }
     }
 
     pub(crate) fn to_record(&self, target: &str) -> App {
@@ -212,38 +272,45 @@ impl Application {
 
     /// Returns the degraded resources, and those that failed in the last sync.
     fn bad_resources(&self) -> Vec<BadResource> {
-        let degraded_resources = self.status.resources.iter().flatten().filter_map(|resource| {
-            let health = resource.health.as_ref().filter(|health| health.status == "Degraded")?;
-            Some(resource.to_bad_resource(&health.message))
-        });
-        let last_operation =
-            self.status.operation_state.as_ref().filter(|last_operation| last_operation.phase != "Succeeded");
-        let synced_resources = last_operation
-            .and_then(|last_operation| last_operation.sync_result.as_ref()?.resources.as_ref())
-            .into_iter()
-            .flatten();
-        let failed_resources = synced_resources.filter(|resource| {
-            resource.status == "SyncFailed" || ["Failed", "Error"].contains(&resource.hook_phase.as_str())
-        });
-
-        let mut bad_resources: Vec<BadResource> = degraded_resources.collect();
-        for failure in failed_resources.map(|resource| resource.to_bad_resource(&resource.message)) {
-            if bad_resources
-                .iter()
-                .all(|listed| (&listed.kind, &listed.name) != (&failure.kind, &failure.name))
+        let mut bad_resources = Vec::new();
+        for resource in self.status.resources.iter().flatten() {
+            if let Some(health) = &resource.health
+                && health.status == "Degraded"
             {
-                bad_resources.push(failure);
+                bad_resources.push(resource.to_bad_resource(&health.message));
             }
         }
+
+        if let Some(last_operation) = &self.status.operation_state
+            && last_operation.phase != "Succeeded"
+        {
+            for resource in last_operation.resources() {
+                let is_listed = bad_resources
+                    .iter()
+                    .any(|listed| listed.kind == resource.kind && listed.name == resource.name);
+                if resource.has_failed_sync() && !is_listed {
+                    bad_resources.push(resource.to_bad_resource(&resource.message));
+                }
+            }
+        }
+
         bad_resources
     }
 }
 
 impl Resource {
+    fn has_failed_sync(&self) -> bool {
+        self.status == "SyncFailed" || ["Failed", "Error"].contains(&self.hook_phase.as_str())
+    }
+
+    fn is_running_early_hook(&self) -> bool {
+        ["PreSync", "Sync"].contains(&self.hook_type.as_str()) && self.hook_phase == "Running"
+    }
+
     pub(crate) fn to_bad_resource(&self, reason: &str) -> BadResource {
         BadResource {
             kind: self.kind.clone(),
-            namespace: Some(self.namespace.clone()).filter(|name| !name.is_empty()),
+            namespace: if self.namespace.is_empty() { None } else { Some(self.namespace.clone()) },
             name: self.name.clone(),
             why: reason.to_owned(),
         }
@@ -260,5 +327,22 @@ pub(crate) fn kebab_case(name: &str) -> Option<String> {
         }
         kebab_name.push(letter.to_ascii_lowercase());
     }
+
     if kebab_name.is_empty() { None } else { Some(kebab_name) }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_application_needs_metadata_and_a_spec_but_no_status() {
+        let metadata = json!({"name": "shop"});
+
+        assert!(Application::deserialize(json!({"metadata": metadata, "spec": {}})).is_ok());
+        assert!(Application::deserialize(json!({"metadata": metadata})).is_err());
+        assert!(Application::deserialize(json!({"spec": {}})).is_err());
+    }
 }

@@ -49,8 +49,7 @@ struct ApiResource {
 
 /// Returns the resources that report a failure. What cannot be read gets a warning.
 pub(crate) fn find(client: &Client, app: &Application, deadline: Instant) -> Vec<BadResource> {
-    let destination = &app.spec.destination;
-    if destination["server"] != "https://kubernetes.default.svc" && destination["name"] != "in-cluster" {
+    if !app.spec.destination.is_in_cluster() {
         cli::warn_with_hint("the degraded resources are in another cluster", HINT);
         return Vec::new();
     }
@@ -60,16 +59,20 @@ pub(crate) fn find(client: &Client, app: &Application, deadline: Instant) -> Vec
     let mut apis = BTreeMap::new();
     for resource in app.status.resources.iter().flatten() {
         match read_status(client, resource, &mut apis, request_deadline(deadline)) {
-            Ok(status) => found.extend(status.failure().map(|reason| resource.to_bad_resource(reason))),
+            Ok(status) => {
+                if let Some(reason) = status.failure() {
+                    found.push(resource.to_bad_resource(reason));
+                }
+            }
             Err(error) if error.is_not_found() => {}
             Err(error) => unread = Some(format!("reading {} {}: {error}", resource.kind, resource.name)),
         }
     }
 
-    if let Some(message) = unread
-        .or_else(|| if found.is_empty() { Some("no resource reports a failure".to_owned()) } else { None })
-    {
+    if let Some(message) = unread {
         cli::warn_with_hint(message, HINT);
+    } else if found.is_empty() {
+        cli::warn_with_hint("no resource reports a failure", HINT);
     }
     found
 }
@@ -81,33 +84,47 @@ fn read_status(
     apis: &mut BTreeMap<String, ApiResources>,
     deadline: Instant,
 ) -> Result<Status, kubernetes::Error> {
-    let [group, version, namespace, name] =
-        [&resource.group, &resource.version, &resource.namespace, &resource.name]
-            .map(|part| percent_encode(part, ""));
-    let api = if group.is_empty() { format!("/api/{version}") } else { format!("/apis/{group}/{version}") };
+    let api = api_path(resource);
     if !apis.contains_key(&api) {
-        apis.insert(api.clone(), client.get(&api, deadline)?);
+        let kinds = client.get(&api, deadline)?;
+        apis.insert(api.clone(), kinds);
     }
 
+    // A kind with a status has the subresource PLURAL/status.
     let mut kinds = apis[&api].resources.iter().filter(|known| known.kind == resource.kind);
     let Some(plural) = kinds.find_map(|known| known.name.strip_suffix("/status")) else {
         return Ok(Status::default());
     };
+
+    let namespace = percent_encode(&resource.namespace, "");
+    let name = percent_encode(&resource.name, "");
     let scope = if namespace.is_empty() { String::new() } else { format!("/namespaces/{namespace}") };
-    Ok(client.get::<Object>(&format!("{api}{scope}/{plural}/{name}"), deadline)?.status)
+    let object: Object = client.get(&format!("{api}{scope}/{plural}/{name}"), deadline)?;
+    Ok(object.status)
+}
+
+/// Returns the path of the resource's API group and version.
+fn api_path(resource: &Resource) -> String {
+    let group = percent_encode(&resource.group, "");
+    let version = percent_encode(&resource.version, "");
+    if group.is_empty() { format!("/api/{version}") } else { format!("/apis/{group}/{version}") }
 }
 
 impl Status {
+    /// Returns the message of the failure that a condition or the phase reports.
     fn failure(&self) -> Option<&str> {
-        let has_failed = |condition: &&Condition| {
-            FAILURES.contains(&(&condition.kind, &condition.status))
-                && !condition.reason.ends_with("Completed")
-        };
-        let condition = self.conditions.iter().find(has_failed).map(|condition| condition.message.as_str());
-        condition.or_else(|| {
-            if ["Failed", "Degraded", "Lost"].contains(&&*self.phase) { Some(&self.message) } else { None }
-        })
+        if let Some(condition) = self.conditions.iter().find(|condition| is_failure(condition)) {
+            return Some(&condition.message);
+        }
+
+        let has_failed = ["Failed", "Degraded", "Lost"].contains(&self.phase.as_str());
+        if has_failed { Some(&self.message) } else { None }
     }
+}
+
+/// A pod that has completed is not ready either, but has not failed.
+fn is_failure(condition: &Condition) -> bool {
+    FAILURES.contains(&(&condition.kind, &condition.status)) && !condition.reason.ends_with("Completed")
 }
 
 #[cfg(test)]

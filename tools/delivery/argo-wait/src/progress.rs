@@ -218,6 +218,7 @@ mod tests {
     /// Builds an application that runs `revision`, with `change` merged into it.
     fn app(revision: &str, change: &Value) -> Application {
         let mut app = json!({
+            "metadata": {"name": "shop"},
             "spec": {"source": {"repoURL": "https://git.lan/charts"}},
             "status": {
                 "sync": {"status": "Synced", "revision": revision},

@@ -1,6 +1,7 @@
 //! The sources of an application: Git repositories, charts, OCI artifacts and hydrated branches.
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
 use crate::application::Application;
@@ -24,9 +25,16 @@ struct Source {
     target_revision: String,
     chart: String,
     path: String,
-    /// The other fields, such as `helm` and `kustomize`.
+    /// The other fields, such as `helm` and `kustomize`, which are compared as a whole.
     #[serde(flatten)]
     settings: Map<String, Value>,
+}
+
+/// The part of a source's `helm` settings that names files.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct HelmSettings {
+    value_files: Option<Vec<String>>,
 }
 
 /// The source hydrator renders a "dry" commit into another branch, and Argo CD syncs that branch.
@@ -35,7 +43,7 @@ struct Source {
 pub(crate) struct Hydrator {
     dry_source: Source,
     /// A staging branch, from which someone else promotes the hydrated commits.
-    pub(crate) hydrate_to: Option<Value>,
+    pub(crate) hydrate_to: Option<IgnoredAny>,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -69,7 +77,7 @@ pub(crate) struct ManifestPaths {
 impl Sources {
     /// Returns the sources in the order of their revisions. `sources` takes precedence, as in Argo CD.
     fn list(&self) -> &[Source] {
-        self.sources.as_deref().filter(|sources| !sources.is_empty()).unwrap_or(self.source.as_slice())
+        if self.is_multiple() { self.sources.as_deref().unwrap_or_default() } else { self.source.as_slice() }
     }
 
     pub(crate) fn is_multiple(&self) -> bool {
@@ -88,11 +96,45 @@ impl Source {
             || self.target_revision.split('.').skip(1).any(|part| part.eq_ignore_ascii_case("x"))
     }
 
+    /// Whether Argo CD reports a commit or a digest as its revision, and never a version.
+    fn reports_no_version(&self) -> bool {
+        if self.is_oci() { self.has_constraint() } else { self.chart.is_empty() }
+    }
+
     fn is_same_as(&self, other: &Self) -> bool {
-        let settings = |source: &Self| without_defaults(&Value::Object(source.settings.clone()));
-        (&self.repo_url, &self.target_revision, &self.chart, &self.path)
-            == (&other.repo_url, &other.target_revision, &other.chart, &other.path)
-            && settings(self) == settings(other)
+        self.repo_url == other.repo_url
+            && self.target_revision == other.target_revision
+            && self.chart == other.chart
+            && self.path == other.path
+            && self.significant_settings() == other.significant_settings()
+    }
+
+    fn significant_settings(&self) -> Option<Value> {
+        without_defaults(&Value::Object(self.settings.clone()))
+    }
+
+    /// Returns the source's directory and its values files, without those that are URLs.
+    fn repository_paths(&self) -> Vec<String> {
+        let mut paths = Vec::new();
+        if self.chart.is_empty() && !self.path.is_empty() {
+            paths.push(resolve_path("", &self.path));
+        }
+
+        for file in self.value_files() {
+            if !file.contains("://") {
+                paths.push(resolve_path(&self.path, &file));
+            }
+        }
+        paths
+    }
+
+    fn value_files(&self) -> Vec<String> {
+        if let Some(helm) = self.settings.get("helm")
+            && let Ok(helm) = HelmSettings::deserialize(helm)
+        {
+            return helm.value_files.unwrap_or_default();
+        }
+        Vec::new()
     }
 }
 
@@ -119,10 +161,10 @@ fn without_defaults(value: &Value) -> Option<Value> {
 impl Application {
     /// Returns the sources that users push to.
     fn input_sources(&self) -> &[Source] {
-        self.spec
-            .source_hydrator
-            .as_ref()
-            .map_or(self.spec.sources.list(), |hydrator| std::slice::from_ref(&hydrator.dry_source))
+        match &self.spec.source_hydrator {
+            Some(hydrator) => std::slice::from_ref(&hydrator.dry_source),
+            None => self.spec.sources.list(),
+        }
     }
 
     /// Whether every source is a Git repository, so that all revisions are commits.
@@ -134,20 +176,19 @@ impl Application {
     /// Whether all revisions are commits or digests, because each OCI source follows a version constraint.
     pub(crate) fn reports_no_versions(&self) -> bool {
         let sources = self.input_sources();
-        sources.iter().any(Source::is_oci)
-            && sources
-                .iter()
-                .all(|source| if source.is_oci() { source.has_constraint() } else { source.chart.is_empty() })
+        sources.iter().any(Source::is_oci) && sources.iter().all(Source::reports_no_version)
     }
 
     /// Whether the sources in the spec have changed since Argo CD wrote the status.
     pub(crate) fn has_uncompared_sources(&self) -> bool {
         let specified = self.spec.sources.list();
         let compared = self.status.sync.compared_to.list();
-        self.spec.source_hydrator.is_none()
-            && !compared.is_empty()
-            && (specified.len() != compared.len()
-                || specified.iter().zip(compared).any(|(new, old)| !new.is_same_as(old)))
+        if self.spec.source_hydrator.is_some() || compared.is_empty() {
+            return false;
+        }
+
+        specified.len() != compared.len()
+            || specified.iter().zip(compared).any(|(new, old)| !new.is_same_as(old))
     }
 
     /// Returns pairs of a revision that a user pushed and the one that Argo CD reports for it: a dry and a
@@ -172,25 +213,23 @@ impl Application {
     pub(crate) fn manifest_paths(&self) -> ManifestPaths {
         let annotation =
             self.metadata.annotations.get(GENERATE_PATHS_ANNOTATION).filter(|paths| !paths.trim().is_empty());
-        let sources = self.input_sources();
+
         let mut paths = Vec::new();
-        for source in
-            sources.iter().filter(|source| source.chart.is_empty() || source.settings.contains_key("helm"))
-        {
-            if let Some(annotation) = annotation {
-                paths.extend(annotation.split(';').map(|path| resolve_path(&source.path, path.trim())));
+        for source in self.input_sources() {
+            // A chart from a Helm repository depends on Git only through its values files.
+            if !source.chart.is_empty() && !source.settings.contains_key("helm") {
                 continue;
             }
-            if source.chart.is_empty() && !source.path.is_empty() {
-                paths.push(resolve_path("", &source.path));
+
+            match annotation {
+                Some(list) => {
+                    paths.extend(list.split(';').map(|path| resolve_path(&source.path, path.trim())));
+                }
+                None => paths.extend(source.repository_paths()),
             }
-            let value_files = source.settings.get("helm").and_then(|helm| helm["valueFiles"].as_array());
-            let value_files = value_files.into_iter().flatten().filter_map(Value::as_str);
-            paths.extend(
-                value_files.filter(|path| !path.contains("://")).map(|path| resolve_path(&source.path, path)),
-            );
         }
 
+        // An empty path is the root of the repository.
         if paths.iter().any(String::is_empty) {
             paths.clear();
         }
@@ -200,11 +239,15 @@ impl Application {
 
 /// Resolves a path relative to the repository root: `/a` and `$values/a` start at the root, others in `dir`.
 fn resolve_path(dir: &str, path: &str) -> String {
-    let from_root = if path.starts_with('$') { path.find('/').map(|at| &path[at..]) } else { Some(path) };
-    let joined_path = match from_root {
-        Some(path) if path.starts_with('/') => path.to_owned(),
-        path => format!("{dir}/{}", path.unwrap_or_default()),
+    let joined_path = if path.starts_with('/') {
+        path.to_owned()
+    } else if path.starts_with('$') {
+        let path_in_repository = path.split_once('/').map(|(_, rest)| rest);
+        path_in_repository.unwrap_or(dir).to_owned()
+    } else {
+        format!("{dir}/{path}")
     };
+
     let mut parts = Vec::new();
     for part in joined_path.split('/') {
         match part {
@@ -225,7 +268,9 @@ mod tests {
     use serde_json::json;
 
     fn manifest_paths(application: &Value) -> ManifestPaths {
-        serde_json::from_value::<Application>(application.clone()).unwrap().manifest_paths()
+        let mut application = application.clone();
+        application["metadata"]["name"] = json!("shop");
+        serde_json::from_value::<Application>(application).unwrap().manifest_paths()
     }
 
     #[test]

@@ -15,11 +15,7 @@ pub(crate) struct SyncRequest<'a> {
 impl<'a> SyncRequest<'a> {
     /// Prunes also if the automatic sync would: that does not sync the same revision again.
     pub(crate) fn new(app: &'a Application, is_pinned: bool, prune: bool) -> Self {
-        Self {
-            app,
-            is_pinned,
-            prune: prune || app.has_auto_sync() && app.spec.sync_policy["automated"]["prune"] == true,
-        }
+        Self { app, is_pinned, prune: prune || app.has_auto_prune() }
     }
 
     /// Returns the body for Argo CD's server, which adds the application's sync options and retries. It
@@ -29,6 +25,7 @@ impl<'a> SyncRequest<'a> {
         if let Some(namespace) = namespace {
             body["appNamespace"] = json!(namespace);
         }
+
         if self.is_pinned && !self.app.has_auto_sync() {
             self.add_revisions(&mut body);
             if let Some(revisions) = body["revisions"].as_array() {
@@ -41,12 +38,13 @@ impl<'a> SyncRequest<'a> {
 
     /// Returns the merge patch that sets the application's `operation`, unless it has changed since it was read.
     pub(crate) fn to_patch(&self) -> Value {
-        let policy = &self.app.spec.sync_policy;
-        let mut sync = json!({"prune": self.prune, "syncOptions": policy["syncOptions"]});
+        let policy = self.app.spec.sync_policy.clone().unwrap_or_default();
+        let mut sync = json!({"prune": self.prune, "syncOptions": policy.sync_options});
         self.add_revisions(&mut sync);
+
         json!({
             "metadata": {"resourceVersion": self.app.metadata.resource_version},
-            "operation": {"initiatedBy": {"username": env!("CARGO_PKG_NAME")}, "sync": sync, "retry": policy["retry"]},
+            "operation": {"initiatedBy": {"username": env!("CARGO_PKG_NAME")}, "sync": sync, "retry": policy.retry},
         })
     }
 
@@ -67,7 +65,11 @@ mod tests {
     #[test]
     fn pins_the_revisions_unless_the_application_syncs_automatically() {
         let body = |policy: Value| {
-            let app = json!({"spec": {"sources": [{}, {}], "syncPolicy": policy}, "status": {"sync": {"revisions": ["a1", "1.4.2"]}}});
+            let app = json!({
+                "metadata": {"name": "shop"},
+                "spec": {"sources": [{}, {}], "syncPolicy": policy},
+                "status": {"sync": {"revisions": ["a1", "1.4.2"]}},
+            });
             SyncRequest::new(&serde_json::from_value(app).unwrap(), true, false).to_server_body(None)
         };
         let pinned = json!({"prune": false, "revisions": ["a1", "1.4.2"], "sourcePositions": [1, 2]});
