@@ -145,7 +145,10 @@ impl WorkloadArgs {
 
     /// Returns the name or the label selector.
     fn description(&self) -> &str {
-        self.kind_and_name().map(|(_, name)| name).or(self.selector.as_deref()).unwrap_or_default()
+        match self.kind_and_name() {
+            Some((_, name)) => name,
+            None => self.selector.as_deref().unwrap_or_default(),
+        }
     }
 }
 
@@ -163,20 +166,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let registry_config = args.registries.access()?;
     let deadline = registry_config.deadline;
     let mut digests = ImageDigests::new(&args.image, digest, registry_config);
-    let evidence = Evidence::read(&args.records)?;
-    let mut rollout = Rollout {
-        target: format!("{}/{}", args.namespace, args.workload.description()),
-        image: args.image.with_digest(digest.clone()).to_string(),
-        pushed: None,
-        scanned: None,
-        signed: None,
-        running: None,
-        unjudged: None,
-        pass: false,
-        error: None,
-    };
 
-    if let Some(evidence) = evidence {
+    let mut rollout = args.unchecked_rollout(digest);
+    if let Some(evidence) = Evidence::read(&args.records)? {
         evidence.verify(&mut digests, &mut rollout)?;
     }
     if rollout.error.is_some() {
@@ -188,6 +180,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     // The TLS options are the registry's; the cluster has its own in the kubeconfig.
     let client = args.cluster.client_with_proxy(&args.registries.route.proxy)?.stopped_by(&stop);
+
     let mut checker = Checker::new(args, &client, &stop, deadline, digests, rollout);
     match args.workload.kind_and_name() {
         Some(workload) => checker.check(workload, out),
@@ -197,10 +190,26 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl Args {
     fn digest(&self) -> cli::Result<&Digest> {
-        self.image.digest.as_ref().ok_or_else(|| {
+        let Some(digest) = &self.image.digest else {
             let reason = format!("{}: a tag can move to another image", self.image);
-            Error::invalid("reading arguments", reason)
-                .hint("name the image by its digest, REPOSITORY@sha256:…, as img-push prints it")
-        })
+            return Err(Error::invalid("reading arguments", reason)
+                .hint("name the image by its digest, REPOSITORY@sha256:…, as img-push prints it"));
+        };
+        Ok(digest)
+    }
+
+    /// Returns the record before any check.
+    fn unchecked_rollout(&self, digest: &Digest) -> Rollout {
+        Rollout {
+            target: format!("{}/{}", self.namespace, self.workload.description()),
+            image: self.image.with_digest(digest.clone()).to_string(),
+            pushed: None,
+            scanned: None,
+            signed: None,
+            running: None,
+            unjudged: None,
+            pass: false,
+            error: None,
+        }
     }
 }

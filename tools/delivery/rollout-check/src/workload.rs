@@ -7,7 +7,7 @@ use kubernetes::{
     Client, Condition, Container, LabelSelector, ObjectMeta, Pod, PodSpec, PodTemplate, ReplicaSet,
 };
 use serde::Deserialize;
-use serde_json::Value;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 /// The annotation that numbers the revisions of a Deployment and its replica sets.
 const REVISION_ANNOTATION: &str = "deployment.kubernetes.io/revision";
@@ -87,8 +87,7 @@ struct RollingUpdate {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Status {
-    /// A string in an Argo Rollout, and a number in all other kinds.
-    observed_generation: Value,
+    observed_generation: Option<Generation>,
     replicas: u32,
     updated_replicas: u32,
     available_replicas: u32,
@@ -101,6 +100,62 @@ struct Status {
     phase: String,
     message: String,
     conditions: Option<Vec<Condition>>,
+}
+
+/// A generation: a string in an Argo Rollout, and a number in all other kinds.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(untagged)]
+enum Generation {
+    Number(u64),
+    Text(String),
+}
+
+impl Generation {
+    fn number(&self) -> Option<u64> {
+        match self {
+            Self::Number(number) => Some(*number),
+            Self::Text(text) => text.parse().ok(),
+        }
+    }
+}
+
+impl Status {
+    fn conditions(&self) -> impl Iterator<Item = &Condition> {
+        self.conditions.iter().flatten()
+    }
+}
+
+/// The numbers of a workload's pods.
+struct PodCounts {
+    desired: u32,
+    /// The pods of all templates.
+    current: u32,
+    updated: u32,
+    available: u32,
+}
+
+impl PodCounts {
+    fn new(kind: WorkloadKind, spec: &Spec, status: &Status) -> Self {
+        if kind == WorkloadKind::DaemonSet {
+            return Self {
+                desired: status.desired_number_scheduled.unwrap_or_default(),
+                current: status.current_number_scheduled,
+                updated: status.updated_number_scheduled,
+                available: status.number_available,
+            };
+        }
+
+        Self {
+            desired: spec.replicas.unwrap_or(1),
+            current: status.replicas,
+            updated: status.updated_replicas,
+            available: status.available_replicas,
+        }
+    }
+
+    fn is_complete(&self) -> bool {
+        self.current == self.desired && self.updated == self.desired && self.available == self.desired
+    }
 }
 
 /// A revision of a daemon set's template.
@@ -136,46 +191,22 @@ pub(crate) struct Workload {
 impl Workload {
     fn new(kind: WorkloadKind, object: &WorkloadObject) -> Self {
         let WorkloadObject { metadata, spec, status } = object;
-        let observed_generation = status.observed_generation.as_u64();
-        let observed_generation =
-            observed_generation.or_else(|| status.observed_generation.as_str()?.parse().ok());
-        let (desired_pods, current_pods, updated_pods, available_pods) = if kind == WorkloadKind::DaemonSet {
-            let desired = status.desired_number_scheduled.unwrap_or_default();
-            let current = status.current_number_scheduled;
-            (desired, current, status.updated_number_scheduled, status.number_available)
-        } else {
-            let desired_pods = spec.replicas.unwrap_or(1);
-            (desired_pods, status.replicas, status.updated_replicas, status.available_replicas)
-        };
+        let counts = PodCounts::new(kind, spec, status);
 
-        let conditions = || status.conditions.iter().flatten();
-        let deadline_exceeded = conditions().find(|condition| condition.reason == "ProgressDeadlineExceeded");
-        let replica_failure =
-            conditions().find(|condition| condition.kind == "ReplicaFailure" && condition.status == "True");
-        let is_rollout = kind == WorkloadKind::Rollout;
+        // An Argo Rollout may keep its old pods for a while, without traffic.
+        let is_complete =
+            if kind == WorkloadKind::Rollout { status.phase == "Healthy" } else { counts.is_complete() };
+        let replica_failure = status
+            .conditions()
+            .find(|condition| condition.kind == "ReplicaFailure" && condition.status == "True");
 
         Self {
-            is_observed: observed_generation.is_some_and(|observed| observed >= metadata.generation)
-                && (kind != WorkloadKind::DaemonSet || status.desired_number_scheduled.is_some()),
-            desired_pods,
-            // An Argo Rollout may keep its old pods for a while, without traffic.
-            is_complete: if is_rollout {
-                status.phase == "Healthy"
-            } else {
-                [current_pods, updated_pods, available_pods] == [desired_pods; 3]
-            },
-            old_pods: current_pods.saturating_sub(updated_pods),
+            is_observed: is_observed(kind, metadata, status),
+            desired_pods: counts.desired,
+            is_complete,
+            old_pods: counts.current.saturating_sub(counts.updated),
             hold_reason: hold_reason(kind, spec, status),
-            failure_reason: match status.phase.as_str() {
-                "Degraded" => Some(status.message.clone()),
-                _ => {
-                    if is_rollout {
-                        None
-                    } else {
-                        deadline_exceeded.map(|condition| condition.message.clone())
-                    }
-                }
-            },
+            failure_reason: failure_reason(kind, status),
             replica_failure: replica_failure.map(|condition| condition.message.clone()),
             is_ordered: kind == WorkloadKind::StatefulSet && spec.pod_management_policy != "Parallel",
             containers: containers(&spec.template.spec),
@@ -195,68 +226,21 @@ impl Workload {
             Err(error) if error.is_not_found() => return Ok(None),
             result => result?,
         };
-        let labels = object.spec.selector.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
-        let query = format!("labelSelector={}", percent_encode(&labels.collect::<Vec<_>>().join(","), ""));
-        let encoded_namespace = percent_encode(namespace, "");
-        let is_owned = |metadata: &ObjectMeta| {
-            let owner = metadata.controller();
-            owner.is_some_and(|owner| owner.name == name && owner.kind.eq_ignore_ascii_case(kind.name()))
-        };
 
-        // New pods are identified by their replica set, or by a revision label.
-        let mut newest_set = None;
-        let mut revision_label = None;
-        match kind {
-            WorkloadKind::Deployment => {
-                let revision = object.metadata.annotations.get(REVISION_ANNOTATION);
-                let path = format!("/apis/apps/v1/namespaces/{encoded_namespace}/replicasets");
-                let replica_sets: Vec<ReplicaSet> = client.list(&path, &query, deadline)?;
-                let is_newest = |set: &ReplicaSet| {
-                    revision.is_some() && set.metadata.annotations.get(REVISION_ANNOTATION) == revision
-                };
-                let newest_replica_set =
-                    replica_sets.into_iter().find(|set| is_owned(&set.metadata) && is_newest(set));
-                newest_set = newest_replica_set.map(|set| set.metadata.name);
-            }
-            WorkloadKind::StatefulSet => {
-                revision_label = Some((REVISION_HASH_LABEL, object.status.update_revision.clone()));
-            }
-            WorkloadKind::DaemonSet => {
-                let path = format!("/apis/apps/v1/namespaces/{encoded_namespace}/controllerrevisions");
-                let revisions: Vec<ControllerRevision> = client.list(&path, &query, deadline)?;
-                let owned_revisions = revisions.into_iter().filter(|entry| is_owned(&entry.metadata));
-                let newest_revision = owned_revisions.max_by_key(|entry| entry.revision);
-                revision_label = newest_revision.and_then(|entry| {
-                    Some((REVISION_HASH_LABEL, entry.metadata.labels.get(REVISION_HASH_LABEL)?.clone()))
-                });
-            }
-            WorkloadKind::Rollout => {
-                revision_label = Some((ROLLOUT_HASH_LABEL, object.status.current_pod_hash.clone()));
-            }
-        }
-
-        let is_new = |pod: &Pod| match (&newest_set, &revision_label) {
-            (Some(set), _) => pod.metadata.controller().is_some_and(|owner| owner.name == *set),
-            (None, Some((label, value))) => pod.metadata.labels.get(*label) == Some(value),
-            (None, None) => false,
-        };
-
-        let pods: Vec<Pod> =
-            client.list(&format!("/api/v1/namespaces/{encoded_namespace}/pods"), &query, deadline)?;
-        let is_active = |pod: &Pod| pod.metadata.deletion_timestamp.is_none() && !pod.is_finished();
-        let belongs_to_workload = |pod: &Pod| {
-            !matches!(kind, WorkloadKind::StatefulSet | WorkloadKind::DaemonSet) || is_owned(&pod.metadata)
-        };
-        let (new_pods, old_pods) =
-            pods.into_iter().filter(|pod| is_active(pod) && belongs_to_workload(pod)).partition(is_new);
+        let dependents = Dependents { client, kind, namespace, name, object: &object, deadline };
+        let newest = dependents.newest_revision()?;
+        let pods = dependents.active_pods()?;
+        let (new_pods, old_pods) = pods.into_iter().partition(|pod| newest.has_pod(pod));
 
         let mut workload = Self::new(kind, &object);
         // After a rollback, the controller keeps the condition of the failed replica set until pods change.
-        if let Some(set) = &newest_set {
-            workload.failure_reason.take_if(|reason| {
-                reason.starts_with("ReplicaSet \"") && !reason.contains(&format!("\"{set}\""))
-            });
+        if let Revision::ReplicaSet(set) = &newest
+            && let Some(reason) = &workload.failure_reason
+            && is_about_other_replica_set(reason, set)
+        {
+            workload.failure_reason = None;
         }
+
         Ok(Some((workload, [new_pods, old_pods])))
     }
 
@@ -270,9 +254,11 @@ impl Workload {
     ) -> kubernetes::Result<Vec<(String, Self)>> {
         let query = format!("labelSelector={}", percent_encode(selector, ""));
         let objects: Vec<WorkloadObject> = client.list(&kind.collection_path(namespace), &query, deadline)?;
+
         Ok(objects.iter().map(|object| (object.metadata.name.clone(), Self::new(kind, object))).collect())
     }
 
+    /// Returns the other kinds of which a workload with this name exists.
     pub(crate) fn kinds_with_name(
         client: &Client,
         kind: WorkloadKind,
@@ -280,11 +266,124 @@ impl Workload {
         name: &str,
         deadline: Instant,
     ) -> Vec<WorkloadKind> {
-        let exists = |candidate: &WorkloadKind| {
-            client.get::<Value>(&candidate.path(namespace, name), deadline).is_ok()
-        };
-        WorkloadKind::ALL.into_iter().filter(|candidate| *candidate != kind).filter(exists).collect()
+        let mut kinds = Vec::new();
+        for other_kind in WorkloadKind::ALL {
+            if other_kind == kind {
+                continue;
+            }
+
+            let reply = client.get::<IgnoredAny>(&other_kind.path(namespace, name), deadline);
+            if reply.is_ok() {
+                kinds.push(other_kind);
+            }
+        }
+
+        kinds
     }
+}
+
+/// The way to recognize the pods of one revision of a template.
+enum Revision {
+    /// They belong to the replica set with this name.
+    ReplicaSet(String),
+    /// They have this label.
+    Label { key: &'static str, value: String },
+    /// The controller has not created the revision yet, so it has no pods.
+    Missing,
+}
+
+impl Revision {
+    fn has_pod(&self, pod: &Pod) -> bool {
+        match self {
+            Self::ReplicaSet(name) => pod.metadata.controller().is_some_and(|owner| owner.name == *name),
+            Self::Label { key, value } => pod.metadata.labels.get(*key) == Some(value),
+            Self::Missing => false,
+        }
+    }
+}
+
+/// Lists the objects that one workload has created: replica sets, controller revisions and pods.
+struct Dependents<'a> {
+    client: &'a Client,
+    kind: WorkloadKind,
+    namespace: &'a str,
+    name: &'a str,
+    object: &'a WorkloadObject,
+    deadline: Instant,
+}
+
+impl Dependents<'_> {
+    fn newest_revision(&self) -> kubernetes::Result<Revision> {
+        let status = &self.object.status;
+        match self.kind {
+            WorkloadKind::Deployment => self.newest_replica_set(),
+            WorkloadKind::DaemonSet => self.newest_controller_revision(),
+            WorkloadKind::StatefulSet => {
+                Ok(Revision::Label { key: REVISION_HASH_LABEL, value: status.update_revision.clone() })
+            }
+            WorkloadKind::Rollout => {
+                Ok(Revision::Label { key: ROLLOUT_HASH_LABEL, value: status.current_pod_hash.clone() })
+            }
+        }
+    }
+
+    fn newest_replica_set(&self) -> kubernetes::Result<Revision> {
+        let replica_sets: Vec<ReplicaSet> = self.list("/apis/apps/v1", "replicasets")?;
+        let Some(number) = self.object.metadata.annotations.get(REVISION_ANNOTATION) else {
+            return Ok(Revision::Missing);
+        };
+
+        for ReplicaSet { metadata, .. } in replica_sets {
+            if self.is_owned(&metadata) && metadata.annotations.get(REVISION_ANNOTATION) == Some(number) {
+                return Ok(Revision::ReplicaSet(metadata.name));
+            }
+        }
+        Ok(Revision::Missing)
+    }
+
+    fn newest_controller_revision(&self) -> kubernetes::Result<Revision> {
+        let mut revisions: Vec<ControllerRevision> = self.list("/apis/apps/v1", "controllerrevisions")?;
+        revisions.retain(|entry| self.is_owned(&entry.metadata));
+
+        if let Some(newest) = revisions.iter().max_by_key(|entry| entry.revision)
+            && let Some(hash) = newest.metadata.labels.get(REVISION_HASH_LABEL)
+        {
+            return Ok(Revision::Label { key: REVISION_HASH_LABEL, value: hash.clone() });
+        }
+        Ok(Revision::Missing)
+    }
+
+    /// Returns the pods of all revisions, without terminating and finished ones.
+    fn active_pods(&self) -> kubernetes::Result<Vec<Pod>> {
+        let mut pods: Vec<Pod> = self.list("/api/v1", "pods")?;
+        pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && !pod.is_finished());
+
+        // The pods of the other kinds are owned by replica sets.
+        if matches!(self.kind, WorkloadKind::StatefulSet | WorkloadKind::DaemonSet) {
+            pods.retain(|pod| self.is_owned(&pod.metadata));
+        }
+        Ok(pods)
+    }
+
+    /// Lists the objects that have the labels of the workload's selector.
+    fn list<T: DeserializeOwned>(&self, api: &str, resource: &str) -> kubernetes::Result<Vec<T>> {
+        let labels = &self.object.spec.selector.match_labels;
+        let terms: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let query = format!("labelSelector={}", percent_encode(&terms.join(","), ""));
+
+        let path = format!("{api}/namespaces/{}/{resource}", percent_encode(self.namespace, ""));
+        self.client.list(&path, &query, self.deadline)
+    }
+
+    fn is_owned(&self, metadata: &ObjectMeta) -> bool {
+        let Some(owner) = metadata.controller() else { return false };
+        owner.name == self.name && owner.kind.eq_ignore_ascii_case(self.kind.name())
+    }
+}
+
+/// Whether the message of a deployment's condition names a replica set, but not this one.
+fn is_about_other_replica_set(message: &str, name: &str) -> bool {
+    message.starts_with("ReplicaSet \"") && !message.contains(&format!("\"{name}\""))
 }
 
 /// Returns the init containers and then the regular containers of a pod.
@@ -292,10 +391,34 @@ pub(crate) fn containers(pod: &PodSpec) -> Vec<Container> {
     pod.init_containers.iter().chain(&pod.containers).cloned().collect()
 }
 
+/// Whether the status describes the newest generation.
+fn is_observed(kind: WorkloadKind, metadata: &ObjectMeta, status: &Status) -> bool {
+    if kind == WorkloadKind::DaemonSet && status.desired_number_scheduled.is_none() {
+        return false;
+    }
+
+    let observed = status.observed_generation.as_ref().and_then(Generation::number);
+    observed.is_some_and(|observed| observed >= metadata.generation)
+}
+
+/// Returns the reason why the controller has given up the rollout.
+fn failure_reason(kind: WorkloadKind, status: &Status) -> Option<String> {
+    if status.phase == "Degraded" {
+        return Some(status.message.clone());
+    }
+    if kind == WorkloadKind::Rollout {
+        return None;
+    }
+
+    let condition = status.conditions().find(|condition| condition.reason == "ProgressDeadlineExceeded")?;
+    Some(condition.message.clone())
+}
+
 /// Returns the reason why old pods stay until a user acts.
 fn hold_reason(kind: WorkloadKind, spec: &Spec, status: &Status) -> Option<String> {
-    let partition =
-        spec.update_strategy.rolling_update.as_ref().and_then(|rolling| rolling.partition).unwrap_or(0);
+    let rolling_update = spec.update_strategy.rolling_update.as_ref();
+    let partition = rolling_update.and_then(|rolling| rolling.partition).unwrap_or(0);
+
     if spec.paused {
         Some("it is paused".to_owned())
     } else if kind == WorkloadKind::Rollout && !matches!(status.phase.as_str(), "" | "Healthy") {
@@ -313,7 +436,7 @@ fn hold_reason(kind: WorkloadKind, spec: &Spec, status: &Status) -> Option<Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     impl Workload {
         pub(crate) fn from_json(kind: WorkloadKind, object: Value) -> Self {
