@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime};
 use cli::{Context, Error, Result};
 use cluster_records::volumes::{HELPER_LABEL, HoldPhase};
 use kubernetes::ObjectMeta;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -53,13 +54,29 @@ pub(crate) fn policy_name(claim: &ClaimName) -> String {
 }
 
 impl Hold {
+    fn new(claim: &ClaimName, phase: HoldPhase) -> Self {
+        Self {
+            version: VERSION,
+            claim: claim.to_string(),
+            phase,
+            pod: None,
+            bare_pods: Vec::new(),
+            controllers: BTreeSet::new(),
+            has_service: false,
+            rebind: None,
+        }
+    }
+
     pub(crate) fn list(api: &Api) -> Result<BTreeMap<ClaimName, Self>> {
+        let policies: Vec<Policy> = api.list(POLICIES, &format!("labelSelector={HELPER_LABEL}"))?;
+
         let mut holds = BTreeMap::new();
-        for policy in api.list::<Policy>(POLICIES, &format!("labelSelector={HELPER_LABEL}"))? {
+        for policy in policies {
             let hold = Self::parse(&policy)?;
             let claim = hold.claim.parse().map_err(|reason| Error::invalid(&policy.metadata.name, reason))?;
             holds.insert(claim, hold);
         }
+
         Ok(holds)
     }
 
@@ -79,6 +96,7 @@ impl Hold {
         if files::unsupported_version(text.as_bytes(), VERSION).is_some() {
             return Err(Error::invalid(context, "a later release has begun this restore"));
         }
+
         serde_json::from_str(text).invalid(context)
     }
 
@@ -94,15 +112,24 @@ impl Hold {
     /// Notes how a pod that is about to be deleted will come back.
     fn remember(&mut self, pod: &Pod, object: &Value) {
         let template = as_template(object);
-        self.has_service |= object["spec"]["restartPolicy"] == "Always";
-        match pod.metadata.controller() {
-            Some(owner) => self.controllers.extend(controller_path(&pod.metadata.namespace, owner)),
-            None if self.bare_pods.iter().any(|known| known["metadata"]["name"] == pod.metadata.name) => {}
-            None => self.bare_pods.push(template.clone()),
+        self.has_service |= pod.is_service();
+
+        if let Some(owner) = pod.metadata.controller() {
+            self.controllers.extend(controller_path(&pod.metadata.namespace, owner));
+        } else if !self.has_bare_pod(&pod.metadata.name) {
+            self.bare_pods.push(template.clone());
         }
-        self.pod.get_or_insert(template);
+
+        if self.pod.is_none() {
+            self.pod = Some(template);
+        }
     }
 
+    fn has_bare_pod(&self, name: &str) -> bool {
+        self.bare_pods.iter().any(|template| template["metadata"]["name"] == name)
+    }
+
+    /// Returns the admission policy that refuses the claim's pods, except that of the restore.
     fn policy(&self, claim: &ClaimName) -> Value {
         let name = policy_name(claim);
         let expression = format!(
@@ -110,6 +137,7 @@ impl Hold {
              has(volume.persistentVolumeClaim) && volume.persistentVolumeClaim.claimName == '{}')",
             claim.name
         );
+
         json!({
             "apiVersion": "admissionregistration.k8s.io/v1",
             "kind": "ValidatingAdmissionPolicy",
@@ -134,33 +162,27 @@ impl Hold {
     }
 }
 
+/// Returns the binding that puts the claim's policy into effect.
+fn binding(claim: &ClaimName) -> Value {
+    json!({
+        "apiVersion": "admissionregistration.k8s.io/v1",
+        "kind": "ValidatingAdmissionPolicyBinding",
+        "metadata": {"name": policy_name(claim)},
+        "spec": {"policyName": policy_name(claim), "validationActions": ["Deny"]},
+    })
+}
+
 /// Holds the claims, and stops their pods. A pod may have several of them, so all journals are written first.
 pub(crate) fn hold(api: &Api, claims: &[ClaimName], phase: HoldPhase, image: &str) -> Result<()> {
     for claim in claims {
-        let new = Hold {
-            version: VERSION,
-            claim: claim.to_string(),
-            phase,
-            pod: None,
-            bare_pods: Vec::new(),
-            controllers: BTreeSet::new(),
-            has_service: false,
-            rebind: None,
-        };
-
-        api.create(POLICIES, &new.policy(claim))?;
-
-        let binding = json!({
-            "apiVersion": "admissionregistration.k8s.io/v1",
-            "kind": "ValidatingAdmissionPolicyBinding",
-            "metadata": {"name": policy_name(claim)},
-            "spec": {"policyName": policy_name(claim), "validationActions": ["Deny"]},
-        });
-        api.create(BINDINGS, &binding)?;
+        api.create(POLICIES, &Hold::new(claim, phase).policy(claim))?;
+        api.create(BINDINGS, &binding(claim))?;
     }
 
     for claim in claims {
         wait_for_admission(api, claim, image, Admission::Refused)?;
+
+        // The journal may be that of an earlier run, from before the volume was lost.
         let mut hold = Hold::get(api, claim)?;
         if phase == HoldPhase::Lost {
             hold.phase = phase;
@@ -171,20 +193,27 @@ pub(crate) fn hold(api: &Api, claims: &[ClaimName], phase: HoldPhase, image: &st
     // The machine that ran the pods of a lost volume is gone, and cannot confirm that they have stopped.
     let grace_period_s = if phase == HoldPhase::Lost { Some(0) } else { None };
     for claim in claims {
-        delete_pods(api, claim, grace_period_s).map(drop)?;
+        delete_pods(api, claim, grace_period_s)?;
     }
     for claim in claims {
         stop_pods(api, claim)?;
     }
+
     Ok(())
 }
 
 fn remember_pods(api: &Api, claim: &ClaimName, hold: &mut Hold) -> Result<()> {
-    for pod in api.pods_of(claim)?.iter().filter(|pod| pod.helper().is_none() && !pod.is_finished()) {
-        if let Some(object) = api.find(&pod.path())? {
-            hold.remember(pod, &object);
+    for pod in api.pods_of(claim)? {
+        if pod.helper().is_some() || pod.is_finished() {
+            continue;
+        }
+
+        // A template needs all fields of the pod.
+        if let Some(object) = api.find::<Value>(&pod.path())? {
+            hold.remember(&pod, &object);
         }
     }
+
     hold.save(api, claim)
 }
 
@@ -197,6 +226,7 @@ fn delete_pods(api: &Api, claim: &ClaimName, grace_period_s: Option<u32>) -> Res
             names.push(pod.metadata.name);
         }
     }
+
     Ok(names)
 }
 
@@ -204,11 +234,10 @@ fn delete_pods(api: &Api, claim: &ClaimName, grace_period_s: Option<u32>) -> Res
 pub(crate) fn stop_pods(api: &Api, claim: &ClaimName) -> Result<()> {
     api.wait_until(&format!("stopping the pods of {claim}"), POD_TIMEOUT, || {
         let names = delete_pods(api, claim, None)?;
-        Ok(if names.is_empty() {
-            Progress::Done
-        } else {
-            Progress::Waiting(format!("{} still runs", names[0]))
-        })
+        match names.first() {
+            Some(name) => Ok(Progress::Waiting(format!("{name} still runs"))),
+            None => Ok(Progress::Done),
+        }
     })
 }
 
@@ -216,9 +245,12 @@ pub(crate) fn stop_pods(api: &Api, claim: &ClaimName) -> Result<()> {
 pub(crate) fn release(api: &Api, claims: &[ClaimName], image: &str) -> Result<Vec<ClaimName>> {
     let mut holds = Vec::new();
     for claim in claims {
-        holds.extend(Hold::find(api, claim)?.map(|hold| (claim, hold)));
+        if let Some(hold) = Hold::find(api, claim)? {
+            holds.push((claim, hold));
+        }
         api.remove(&format!("{BINDINGS}/{}", policy_name(claim)), ADMISSION_TIMEOUT)?;
     }
+
     for (claim, _) in &holds {
         wait_for_admission(api, claim, image, Admission::Admitted)?;
     }
@@ -243,16 +275,19 @@ pub(crate) fn release(api: &Api, claims: &[ClaimName], image: &str) -> Result<Ve
 
 /// After many refusals a controller waits up to a quarter of an hour, unless its object changes.
 fn wake_controller(api: &Api, path: &str) -> Result<()> {
-    if api.find::<Value>(path)?.is_none() {
+    let controller: Option<IgnoredAny> = api.find(path)?;
+    if controller.is_none() {
         return Ok(());
     }
+
     let now = cli::rfc3339(SystemTime::now()).to_string();
     api.patch(path, &json!({"metadata": {"annotations": {"bareplane/restored-at": now}}}))
 }
 
 pub(crate) fn wait_for_ready_pod(api: &Api, claim: &ClaimName) -> Result<()> {
     api.wait_until(&format!("starting the pods of {claim}"), POD_TIMEOUT, || {
-        let is_ready = api.pods_of(claim)?.iter().any(|pod| pod.helper().is_none() && pod.is_ready());
+        let pods = api.pods_of(claim)?;
+        let is_ready = pods.iter().any(|pod| pod.helper().is_none() && pod.is_ready());
         Ok(if is_ready { Progress::Done } else { Progress::Waiting("none is ready".to_owned()) })
     })
 }
@@ -269,12 +304,16 @@ fn wait_for_admission(api: &Api, claim: &ClaimName, image: &str, wanted: Admissi
     let path = format!("{}?dryRun=All", claim.pods_path());
 
     api.wait_until(&format!("changing the admission of the pods of {claim}"), ADMISSION_TIMEOUT, || {
-        let refusal = api.try_create(&path, &probe).err().map(|error| error.to_string());
-        let is_ours = refusal.as_ref().is_some_and(|message| message.contains(&policy_name(claim)));
-        let found = if is_ours { Admission::Refused } else { Admission::Admitted };
+        let reply = api.try_create(&path, &probe);
+        let refusal = reply.err().map(|error| error.to_string());
+
+        // A quota or another policy may refuse the pod too.
+        let is_held = refusal.as_ref().is_some_and(|message| message.contains(&policy_name(claim)));
+        let found = if is_held { Admission::Refused } else { Admission::Admitted };
         if found == wanted {
             return Ok(Progress::Done);
         }
+
         Ok(Progress::Waiting(refusal.unwrap_or_else(|| "they are still admitted".to_owned())))
     })
 }

@@ -55,17 +55,20 @@ impl FromStr for ClaimName {
 
     /// The names become parts of URLs and of a policy's expression, so they have only the characters of DNS names.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let is_name = |name: &str| {
-            name.starts_with(|first: char| first.is_ascii_alphanumeric())
-                && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
-        };
-        match text.split_once('/') {
-            Some((namespace, name)) if is_name(namespace) && is_name(name) => {
-                Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() })
-            }
-            _ => Err("expected NAMESPACE/NAME, such as shop/data-postgres-0"),
+        if let Some((namespace, name)) = text.split_once('/')
+            && is_dns_name(namespace)
+            && is_dns_name(name)
+        {
+            return Ok(Self { namespace: namespace.to_owned(), name: name.to_owned() });
         }
+
+        Err("expected NAMESPACE/NAME, such as shop/data-postgres-0")
     }
+}
+
+fn is_dns_name(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.'))
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -80,6 +83,7 @@ pub(crate) struct Pod {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PodSpec {
     pub(crate) node_name: Option<String>,
+    restart_policy: Option<String>,
     #[serde(default)]
     volumes: Vec<PodVolume>,
     pub(crate) containers: Vec<Container>,
@@ -145,6 +149,11 @@ impl Pod {
 
     pub(crate) fn is_finished(&self) -> bool {
         matches!(self.status.phase.as_str(), "Succeeded" | "Failed")
+    }
+
+    /// Whether it is meant to run for good, unlike the pod of a job.
+    pub(crate) fn is_service(&self) -> bool {
+        self.spec.restart_policy.as_deref() == Some("Always")
     }
 
     /// Whether a node has, or is about to have, the pod's volumes mounted.

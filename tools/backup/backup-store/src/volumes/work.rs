@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cli::{Context, Error, Result};
+use serde::Deserialize;
 use serde_json::json;
 
 use super::location::Location;
@@ -27,17 +28,36 @@ pub(crate) struct Source {
     pub(crate) location: Option<Location>,
 }
 
+/// The API server's answer to who the caller is.
+#[derive(Deserialize)]
+struct SelfSubjectReview {
+    status: ReviewStatus,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReviewStatus {
+    user_info: UserInfo,
+}
+
+#[derive(Deserialize)]
+struct UserInfo {
+    username: String,
+}
+
 /// Returns the name under which this machine's kubelet has registered it.
 pub(crate) fn node_name(api: &Api) -> Result<String> {
     let request = json!({"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"});
     let context = "asking for this node's name";
-    let review =
+    let reply =
         api.try_create("/apis/authentication.k8s.io/v1/selfsubjectreviews", &request).context(context)?;
+    let review: SelfSubjectReview =
+        http_client::decode(&reply).map_err(|reason| Error::invalid(context, reason))?;
 
-    let user = review["status"]["userInfo"]["username"].as_str().unwrap_or_default();
-    let name = user
-        .strip_prefix("system:node:")
-        .ok_or_else(|| Error::invalid(context, format!("{user} is no node")))?;
+    let user = review.status.user_info.username;
+    let Some(name) = user.strip_prefix("system:node:") else {
+        return Err(Error::invalid(context, format!("{user} is no node")));
+    };
     Ok(name.to_owned())
 }
 
@@ -49,14 +69,7 @@ pub(crate) fn find(api: &Api, node: &str) -> Result<(Vec<PodWork>, Vec<Error>)> 
     });
 
     // Of the pods that share a claim, one with commands knows best how to back it up.
-    pods.sort_by_key(|pod| {
-        let has_commands = pod
-            .metadata
-            .annotations
-            .keys()
-            .any(|key| key.starts_with("bareplane/") && key.contains("backup"));
-        (!has_commands, pod.helper().is_some())
-    });
+    pods.sort_by_key(|pod| (!has_backup_commands(pod), pod.helper().is_some()));
 
     let mut seen = BTreeSet::new();
     let mut work = Vec::new();
@@ -67,13 +80,21 @@ pub(crate) fn find(api: &Api, node: &str) -> Result<(Vec<PodWork>, Vec<Error>)> 
             Err(error) => errors.push(error),
         }
     }
+
     Ok((work, errors))
 }
 
+fn has_backup_commands(pod: &Pod) -> bool {
+    let mut keys = pod.metadata.annotations.keys();
+    keys.any(|key| key.starts_with("bareplane/") && key.contains("backup"))
+}
+
+/// Returns the pod's claims that this node backs up, except those that `seen` has from an earlier pod.
 fn sources_of(api: &Api, node: &str, pod: &Pod, seen: &mut BTreeSet<String>) -> Result<Vec<Source>> {
     let mut sources = Vec::new();
     for (volume, name) in pod.claims() {
-        if !seen.insert(name.to_string()) {
+        let is_new = seen.insert(name.to_string());
+        if !is_new {
             continue;
         }
 
