@@ -107,9 +107,8 @@ enum Command {
         /// The backup: a name in the store, or the path of an encrypted file
         #[arg(long, value_name = "NAME", default_value = name::LATEST)]
         from: String,
-        /// File with the private key
-        #[arg(long, value_name = "FILE")]
-        identity: Input,
+        #[command(flatten)]
+        identity: IdentityArgs,
         /// Write the archive to FILE, replacing an existing one
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
@@ -129,9 +128,8 @@ enum Command {
     },
     /// Decrypt the passwords of the nodes' repositories
     FetchKeys {
-        /// File with the private key
-        #[arg(long, value_name = "FILE")]
-        identity: Input,
+        #[command(flatten)]
+        identity: IdentityArgs,
         /// Write them to FILE, replacing an existing one
         #[arg(long, value_name = "FILE")]
         out: PathBuf,
@@ -161,6 +159,19 @@ enum Command {
 }
 
 #[derive(Group)]
+struct IdentityArgs {
+    /// File with the private key
+    #[arg(long, value_name = "FILE")]
+    identity: Input,
+}
+
+impl IdentityArgs {
+    fn read(&self) -> cli::Result<Identities> {
+        Identities::read(&self.identity)
+    }
+}
+
+#[derive(Group)]
 struct KeyArgs {
     /// File that fetch-keys has written
     #[arg(long, value_name = "FILE")]
@@ -170,6 +181,7 @@ struct KeyArgs {
 impl KeyArgs {
     fn read(&self) -> cli::Result<Vec<Access>> {
         let text = self.keys.read_text(MAX_KEYS_BYTES)?;
+
         // The parser's own message could quote a secret.
         let error = |_| Error::invalid(format!("reading {}", self.keys), "expected the file of fetch-keys");
         text.lines().map(|line| serde_json::from_str(line).map_err(error)).collect()
@@ -194,8 +206,10 @@ impl StoreArgs {
 
     fn open_as(&self, login: impl Fn(&Platform) -> Option<Login>) -> cli::Result<(Platform, Offsite, Store)> {
         let platform = self.file.parse_with_secrets(platform::parse)?;
-        let missing = || Error::invalid(format!("reading {}", self.file), "it has no cluster.backup.offsite");
-        let offsite = platform.offsite().cloned().ok_or_else(missing)?;
+        let Some(offsite) = platform.offsite().cloned() else {
+            return Err(Error::invalid(format!("reading {}", self.file), "it has no cluster.backup.offsite"));
+        };
+
         let store = Store::open(&offsite, login(&platform).as_ref(), self)?;
         Ok((platform, offsite, store))
     }
@@ -207,51 +221,54 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
-        Command::Check(options) => {
-            let (platform, offsite, store) = options.open()?;
-            Recipients::read(&offsite.recipients_file)?;
-            // Only the control planes need to have a directory mounted.
-            if matches!(store, Store::Bucket(_)) {
-                store.list(&platform.cluster.name)?;
-            }
-        }
+        Command::Check(options) => check(options),
         Command::Push(options) => {
             let (platform, offsite, store) = options.open()?;
             push::run(&platform, &offsite, &store, out)?;
+            Ok(Answer::Yes)
         }
-        Command::List(options) => {
-            let (platform, _, store) = options.open()?;
-            let backups = store.list(&platform.cluster.name)?;
-            for backup in &backups {
-                out.emit(backup)?;
-            }
-            return Ok(Answer::from(!backups.is_empty()));
-        }
+        Command::List(options) => list(options, out),
         Command::Fetch { from, identity, out: target, store } => {
-            fetch(from, &Identities::read(identity)?, target, store, out)?;
+            let identities = identity.read()?;
+            fetch(from, &identities, target, store, out)
         }
         Command::PushVolumes { missed, host, store } => {
-            let host = cli::host_name(host.as_deref())?;
-            let (platform, offsite, store) = store.open_as(|platform| platform.volume_login(&host))?;
-            let vault = Vault { platform: &platform, offsite: &offsite, store: &store };
             let selection = if *missed { Selection::Missed } else { Selection::All };
-            return volumes::push::run(&vault, &host, selection, out);
+            push_volumes(host.as_deref(), selection, store, out)
         }
         Command::FetchKeys { identity, out: target, store } => {
-            let identities = Identities::read(identity)?;
-            let (platform, offsite, store) = store.open()?;
-            let vault = Vault { platform: &platform, offsite: &offsite, store: &store };
-            return out.emit_findings(vault.fetch_keys(&identities, target)?);
+            let identities = identity.read()?;
+            fetch_keys(&identities, target, store, out)
         }
-        Command::ListVolumes(keys) => return volumes::inspect::list(keys.read()?, out),
-        Command::TestVolumes { keys, dir } => return volumes::inspect::test(keys.read()?, dir, out),
-        Command::Claims(options) => return claims::run(options, out),
+        Command::ListVolumes(keys) => volumes::inspect::list(keys.read()?, out),
+        Command::TestVolumes { keys, dir } => volumes::inspect::test(keys.read()?, dir, out),
+        Command::Claims(options) => claims::run(options, out),
         Command::RestoreVolume { keys, restore } => {
-            return volumes::restore::run(&claims::read_restore(restore)?, keys.read()?, out);
+            let restore = claims::read_restore(restore)?;
+            volumes::restore::run(&restore, keys.read()?, out)
         }
     }
+}
 
+fn check(options: &StoreArgs) -> cli::Result {
+    let (platform, offsite, store) = options.open()?;
+    Recipients::read(&offsite.recipients_file)?;
+
+    // Only the control planes need to have a directory mounted.
+    if matches!(store, Store::Bucket(_)) {
+        store.list(&platform.cluster.name)?;
+    }
     Ok(Answer::Yes)
+}
+
+fn list(options: &StoreArgs, out: &mut Out) -> cli::Result {
+    let (platform, _, store) = options.open()?;
+    let backups = store.list(&platform.cluster.name)?;
+
+    for backup in &backups {
+        out.emit(backup)?;
+    }
+    Ok(Answer::from(!backups.is_empty()))
 }
 
 fn fetch(
@@ -260,22 +277,48 @@ fn fetch(
     target: &Path,
     options: &StoreArgs,
     out: &mut Out,
-) -> cli::Result<()> {
+) -> cli::Result {
     let archive = AtomicFile::create(target, &Attributes::mode(0o600)).context("saving the backup")?;
-    let (encrypted, backup) = if from.contains('/') || Path::new(from).is_file() {
-        (File::open(from).context(format!("reading {from}"))?, None)
-    } else {
-        let (platform, _, store) = options.open()?;
-        let backup = name::select(store.list(&platform.cluster.name)?, from)?;
-        (store.read(&backup, &target.with_file_name("."))?, Some(backup))
-    };
 
-    let context = format!("decrypting {}", backup.as_ref().map_or(from, |backup| &backup.name));
+    let is_path = from.contains('/') || Path::new(from).is_file();
+    if is_path {
+        let encrypted = File::open(from).context(format!("reading {from}"))?;
+        decrypt(encrypted, from, identities, archive)?;
+        return Ok(Answer::Yes);
+    }
+
+    let (platform, _, store) = options.open()?;
+    let backups = store.list(&platform.cluster.name)?;
+    let backup = name::select(backups, from)?;
+    let encrypted = store.read(&backup, &target.with_file_name("."))?;
+
+    decrypt(encrypted, &backup.name, identities, archive)?;
+    out.emit(&backup)?;
+    Ok(Answer::Yes)
+}
+
+/// Decrypts the backup with this name into the archive, which appears only if all of it is intact.
+fn decrypt(encrypted: File, name: &str, identities: &Identities, archive: AtomicFile) -> cli::Result<()> {
+    let context = format!("decrypting {name}");
     let mut content = identities.decrypt(encrypted).invalid(&context)?;
     std::io::copy(&mut content, &mut archive.file()).context(&context)?;
+
     archive.commit().context("saving the backup")?;
-    for backup in &backup {
-        out.emit(backup)?;
-    }
     Ok(())
+}
+
+fn push_volumes(host: Option<&str>, selection: Selection, options: &StoreArgs, out: &mut Out) -> cli::Result {
+    let host = cli::host_name(host)?;
+    let (platform, offsite, store) = options.open_as(|platform| platform.volume_login(&host))?;
+
+    let vault = Vault { platform: &platform, offsite: &offsite, store: &store };
+    volumes::push::run(&vault, &host, selection, out)
+}
+
+fn fetch_keys(identities: &Identities, target: &Path, options: &StoreArgs, out: &mut Out) -> cli::Result {
+    let (platform, offsite, store) = options.open()?;
+
+    let vault = Vault { platform: &platform, offsite: &offsite, store: &store };
+    let findings = vault.fetch_keys(identities, target)?;
+    out.emit_findings(findings)
 }
