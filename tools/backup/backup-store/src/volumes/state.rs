@@ -6,13 +6,13 @@ use std::path::Path;
 
 use cli::{Context, Result};
 use cluster_records::volumes::NodeReport;
+use records::host_files::VOLUME_BACKUPS_DIR;
 use serde::{Deserialize, Serialize};
 
 use super::hooks::Exec;
 use super::keys::Key;
 use super::schedule::now_s;
 
-const DIR: &str = "/var/lib/bareplane/volume-backups";
 const FILE: &str = "state.json";
 const VERSION: u64 = 1;
 
@@ -34,14 +34,15 @@ pub(crate) struct State {
 
 /// Creates the private directory of the state, and returns the path of a lock in it.
 pub(crate) fn lock_path(name: &str) -> Result<std::path::PathBuf> {
-    DirBuilder::new().recursive(true).mode(0o700).create(DIR).context(format!("creating {DIR}"))?;
-    Ok(Path::new(DIR).join(format!("{name}.lock")))
+    let context = format!("creating {VOLUME_BACKUPS_DIR}");
+    DirBuilder::new().recursive(true).mode(0o700).create(VOLUME_BACKUPS_DIR).context(context)?;
+    Ok(Path::new(VOLUME_BACKUPS_DIR).join(format!("{name}.lock")))
 }
 
 impl State {
     /// Reads the state. For another store, all claims are due again.
     pub(crate) fn load(store: &str) -> Result<Self> {
-        let path = Path::new(DIR).join(FILE);
+        let path = Path::new(VOLUME_BACKUPS_DIR).join(FILE);
         let mut owed_hook = None;
         if path.exists() {
             let context = format!("reading {}", path.display());
@@ -65,6 +66,6 @@ impl State {
     }
 
     pub(crate) fn save(&self) -> Result<()> {
-        files::write_state(&Path::new(DIR).join(FILE), self).context("saving the state")
+        files::write_state(&Path::new(VOLUME_BACKUPS_DIR).join(FILE), self).context("saving the state")
     }
 }
