@@ -142,6 +142,7 @@
 // `snapshot` queries a live cluster, and `objects` reads saved kubectl output; both yield a `Snapshot`.
 // `external` reads the records of vip-status and etcd-check. `checks` compares these with the platform
 // document and returns the findings. `traffic` runs pods. `components`, `proxies` and `kubelets` judge metrics with `rates`.
+mod calico_node;
 mod checks;
 mod components;
 mod external;
@@ -155,6 +156,7 @@ mod traffic;
 mod urls;
 mod workloads;
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -163,6 +165,7 @@ use clap::{Args as Group, Parser, Subcommand, ValueEnum};
 use cli::{Error, Input, Out, Progress};
 use fault::FaultKind;
 use kube_options::KubeconfigArgs;
+use kubernetes::Client;
 use platform::Platform;
 use records::Finding;
 
@@ -252,71 +255,89 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let options = match &args.command {
-        Command::Run(options) => options,
-        Command::Components(options) => return out.emit_findings(components::check(options)?),
-        Command::Urls(options) => return out.emit_findings(urls::check(options)?),
+    let findings = match &args.command {
+        Command::Run(options) => check_cluster(options)?,
+        Command::Components(options) => components::check(options)?,
+        Command::Urls(options) => urls::check(options)?,
     };
+    out.emit_findings(findings)
+}
+
+/// Repeats the checks until they pass or `--wait` has ended, and returns the findings of the last round.
+fn check_cluster(options: &RunArgs) -> cli::Result<Vec<Finding>> {
     let wait_deadline = Instant::now() + *options.wait;
     let platform = options.file.parse_document(platform::parse)?;
     let external_records = ExternalRecords::read(options.vip.as_ref(), options.etcd.as_ref())?;
-
     let groups = options.selected_groups(&platform)?;
-    let progress = Progress::default();
-    let findings = loop {
-        let round_result = options.run_round(&platform, &groups, &external_records);
-        let retry_reason = match &round_result {
-            Ok(findings) => findings
-                .iter()
-                // The check has waited for its pods, and no image appears by waiting longer.
-                .find(|finding| finding.is_failing() && finding.check != traffic::NOT_CHECKED)
-                .map(|finding| format!("{}: {}", finding.target, finding.check)),
-            Err(error) => {
-                if error.kind() == FaultKind::Unavailable {
-                    Some(error.to_string())
-                } else {
-                    None
-                }
-            }
-        };
 
-        match retry_reason {
-            Some(reason) if Instant::now() + POLL_INTERVAL < wait_deadline => {
-                progress.update(format!("not yet well: {reason}"));
-            }
-            _ => break round_result?,
+    let progress = Progress::default();
+    loop {
+        let round_result = options.run_round(&platform, &groups, &external_records);
+        let Some(reason) = retry_reason(&round_result) else { return round_result };
+        if Instant::now() + POLL_INTERVAL >= wait_deadline {
+            return round_result;
         }
+
+        progress.update(format!("not yet well: {reason}"));
         thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// Returns the first problem of a round that waiting may solve.
+fn retry_reason(round_result: &cli::Result<Vec<Finding>>) -> Option<String> {
+    let findings = match round_result {
+        Ok(findings) => findings,
+        Err(error) if error.kind() == FaultKind::Unavailable => return Some(error.to_string()),
+        Err(_) => return None,
     };
-    out.emit_findings(findings)
+
+    // The traffic check has waited for its pods, and no image appears by waiting longer.
+    let failure =
+        findings.iter().find(|finding| finding.is_failing() && finding.check != traffic::NOT_CHECKED)?;
+    Some(format!("{}: {}", failure.target, failure.check))
 }
 
 impl RunArgs {
     /// Returns the selected check groups. Fails if `--checks` names one that needs a live cluster and
     /// `--objects` is given.
     fn selected_groups(&self, platform: &Platform) -> cli::Result<Vec<CheckGroup>> {
-        let is_available =
-            |group: &CheckGroup| self.objects.is_none() || objects::OFFLINE_GROUPS.contains(group);
-        if self.checks.iter().any(|group| !is_available(group)) {
-            let optional =
-                self.checks.iter().filter(|group| !group.is_default()).find_map(ValueEnum::to_possible_value);
-            let reason = match optional {
-                Some(group) => format!("{} needs a live cluster", group.get_name()),
-                None => "vip, api, etcd and time need a live cluster".to_owned(),
-            };
-            return Err(
-                Error::invalid("reading arguments", reason).hint("give --kubeconfig in place of --objects")
-            );
+        if self.checks.iter().any(|group| !self.is_available(*group)) {
+            return Err(self.needs_live_cluster_error());
         }
 
-        let is_selected =
-            |group: &CheckGroup| self.checks.is_empty() && group.is_default() || self.checks.contains(group);
-        let groups = CheckGroup::value_variants().iter().copied().filter(is_available).filter(is_selected);
-        let documented =
-            platform.cluster.skip_checks.iter().filter_map(|name| CheckGroup::from_str(name, false).ok());
-        let has_options = !self.skip.is_empty() || !self.checks.is_empty();
-        let skipped = if has_options { self.skip.clone() } else { documented.collect() };
-        Ok(groups.filter(|group| !skipped.contains(group)).collect())
+        let skipped = self.skipped_groups(platform);
+        let mut groups = CheckGroup::value_variants().to_vec();
+        groups.retain(|group| {
+            self.is_available(*group) && self.is_selected(*group) && !skipped.contains(group)
+        });
+        Ok(groups)
+    }
+
+    fn is_available(&self, group: CheckGroup) -> bool {
+        self.objects.is_none() || objects::OFFLINE_GROUPS.contains(&group)
+    }
+
+    fn is_selected(&self, group: CheckGroup) -> bool {
+        if self.checks.is_empty() { group.is_default() } else { self.checks.contains(&group) }
+    }
+
+    /// Returns the groups of `--skip`, or without `--skip` and `--checks` those that the document skips.
+    fn skipped_groups(&self, platform: &Platform) -> Vec<CheckGroup> {
+        if !self.skip.is_empty() || !self.checks.is_empty() {
+            return self.skip.clone();
+        }
+
+        let names = platform.cluster.skip_checks.iter();
+        names.filter_map(|name| CheckGroup::from_str(name, false).ok()).collect()
+    }
+
+    fn needs_live_cluster_error(&self) -> Error {
+        let optional_group = self.checks.iter().find(|group| !group.is_default());
+        let reason = match optional_group.and_then(ValueEnum::to_possible_value) {
+            Some(group) => format!("{} needs a live cluster", group.get_name()),
+            None => "vip, api, etcd and time need a live cluster".to_owned(),
+        };
+        Error::invalid("reading arguments", reason).hint("give --kubeconfig in place of --objects")
     }
 
     fn run_round(
@@ -325,19 +346,22 @@ impl RunArgs {
         groups: &[CheckGroup],
         external: &ExternalRecords,
     ) -> cli::Result<Vec<Finding>> {
-        let check = |snapshot| checks::findings(platform, &snapshot, external, groups, *self.max_skew);
         if let Some(input) = &self.objects {
-            return objects::read_snapshot(input).map(check);
+            let snapshot = objects::read_snapshot(input)?;
+            return Ok(checks::findings(platform, &snapshot, external, groups, *self.max_skew));
         }
 
-        let (snapshot, client) =
-            Snapshot::fetch(&self.cluster.config()?, platform, groups, Instant::now() + *self.timeout)?;
-        let mut findings = check(snapshot);
+        let config = self.cluster.config()?;
+        let (snapshot, client) = Snapshot::fetch(&config, platform, groups, Instant::now() + *self.timeout)?;
+        let mut findings = checks::findings(platform, &snapshot, external, groups, *self.max_skew);
+        // The objects of a large cluster should not stay in memory while the next checks list theirs.
+        drop(snapshot);
+
         if groups.contains(&CheckGroup::Redundancy) {
             findings.extend(redundancy::check(&client, platform, Instant::now() + *self.timeout)?);
         }
 
-        let mut read_only_claims = std::collections::BTreeSet::new();
+        let mut read_only_claims = BTreeSet::new();
         if groups.contains(&CheckGroup::Workloads) {
             let verdict = workloads::check(&client, platform, *self.timeout);
             findings.extend(verdict.findings);
@@ -345,27 +369,40 @@ impl RunArgs {
         }
 
         if groups.contains(&CheckGroup::Kubelets) {
-            let mut rates = rates::Rates::load(&self.state);
-            findings.extend(kubelets::check(&client, &mut rates, Instant::now() + *self.timeout / 2)?);
-            findings.retain(|finding| {
-                finding.check != "volume-full" || !read_only_claims.contains(&finding.target)
-            });
-            rates.save(&self.state);
+            findings.extend(self.check_kubelets(&client, &read_only_claims)?);
         }
-
         if groups.contains(&CheckGroup::Traffic) {
-            let is_skipped = |finding: &Finding| match finding.check.as_str() {
-                "dns-traffic" => self.skip.contains(&CheckGroup::Coredns),
-                "balancer-traffic" | "listener-traffic" => self.skip.contains(&CheckGroup::Vip),
-                _ => false,
-            };
-            findings.extend(
-                traffic::check(&client, platform, *self.timeout)?
-                    .into_iter()
-                    .filter(|finding| !is_skipped(finding)),
-            );
+            findings.extend(self.check_traffic(&client, platform)?);
         }
 
+        Ok(findings)
+    }
+
+    fn check_kubelets(
+        &self,
+        client: &Client,
+        read_only_claims: &BTreeSet<String>,
+    ) -> cli::Result<Vec<Finding>> {
+        let mut rates = rates::Rates::load(&self.state);
+        let mut findings = kubelets::check(client, &mut rates, Instant::now() + *self.timeout / 2)?;
+        rates.save(&self.state);
+
+        // Nothing can fill a read-only volume any further.
+        findings
+            .retain(|finding| finding.check != "volume-full" || !read_only_claims.contains(&finding.target));
+        Ok(findings)
+    }
+
+    fn check_traffic(&self, client: &Client, platform: &Platform) -> cli::Result<Vec<Finding>> {
+        let mut findings = traffic::check(client, platform, *self.timeout)?;
+
+        if self.skip.contains(&CheckGroup::Coredns) {
+            findings.retain(|finding| finding.check != "dns-traffic");
+        }
+        if self.skip.contains(&CheckGroup::Vip) {
+            findings
+                .retain(|finding| !matches!(finding.check.as_str(), "balancer-traffic" | "listener-traffic"));
+        }
         Ok(findings)
     }
 }

@@ -1,12 +1,13 @@
 //! Checks that Calico runs on every node and is configured as in the platform document.
 
 use cluster_records::alarms;
-use kubernetes::{DaemonSet, IpPool, Node};
+use kubernetes::{IpPool, Node};
 use platform::{Cni, Platform};
 use records::{Finding, Rule, Severity, Status};
 use values::cidr::{Cidr, Family};
 
 use super::{CLUSTER_TARGET, comma_list, node_hosts, rule};
+use crate::calico_node::{CALICO_NODE, Container};
 use crate::snapshot::Snapshot;
 
 const CALICO_READY_RULE: Rule =
@@ -50,28 +51,9 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
         ];
     };
 
-    let readiness = match &snapshot.calico {
-        Err(error) if error.is_not_found => {
-            CALICO_READY_RULE.finding("calico-node", Status::Fail).with_current("no such daemon set")
-        }
-        Err(error) => CALICO_READY_RULE.unknown("calico-node", &error.message),
-        Ok(daemon_set) => {
-            let ready_pods = daemon_set.status.number_ready;
-            let desired_pods = daemon_set.status.desired_number_scheduled;
-            let node_count = snapshot.nodes.as_ref().map_or_else(|_| node_hosts(platform).count(), Vec::len);
-            // `desired_pods` can still count a removed node, so compare with the number of existing nodes.
-            let finding = CALICO_READY_RULE.pass_if(
-                "calico-node",
-                usize::try_from(ready_pods).is_ok_and(|ready_pods| ready_pods >= node_count),
-            );
-            finding
-                .with_current(format!("{ready_pods} ready, {desired_pods} wanted"))
-                .with_expected(format!("{node_count} ready"))
-        }
-    };
+    let mut findings = vec![check_readiness(platform, snapshot)];
 
     let network = &platform.network;
-    let mut findings = vec![readiness];
     for pod_cidr in [network.pod_cidr, network.pod_cidr6].into_iter().flatten() {
         findings.push(match &snapshot.pools {
             Err(error) if error.is_not_found => {
@@ -82,72 +64,103 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
         });
     }
 
-    findings.extend(snapshot.pools.iter().flatten().flat_map(|pool| pool_differences(cni, pool)));
-    findings.extend(snapshot.calico.iter().flat_map(|daemon_set| container_differences(cni, daemon_set)));
-    findings.extend(snapshot.nodes.iter().flatten().filter_map(|node| wireguard_difference(cni, node)));
+    for pool in snapshot.pools.iter().flatten() {
+        findings.extend(pool_differences(cni, pool));
+    }
+    if let Ok(daemon_set) = &snapshot.calico
+        && let Some(container) = daemon_set.main_container()
+    {
+        findings.extend(container_differences(cni, container));
+    }
+    for node in snapshot.nodes.iter().flatten() {
+        findings.extend(wireguard_difference(cni, node));
+    }
+
     findings
 }
 
-fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
-    let name = &pool.metadata.name;
-    let spec = &pool.spec;
-    let Some(family) =
-        spec.cidr.parse::<Cidr>().ok().filter(|_| spec.is_for_pods()).map(|cidr| cidr.family())
-    else {
-        return Vec::new();
+fn check_readiness(platform: &Platform, snapshot: &Snapshot) -> Finding {
+    let daemon_set = match &snapshot.calico {
+        Ok(daemon_set) => daemon_set,
+        Err(error) if error.is_not_found => {
+            return CALICO_READY_RULE.finding(CALICO_NODE, Status::Fail).with_current("no such daemon set");
+        }
+        Err(error) => return CALICO_READY_RULE.unknown(CALICO_NODE, &error.message),
     };
+    let ready_pods = daemon_set.status.number_ready;
+    let desired_pods = daemon_set.status.desired_number_scheduled;
 
-    let expected_block_size = if family == Family::V4 { cni.block_size } else { cni.block_size6 };
-    let size = spec.block_size.filter(|size| *size != expected_block_size);
-    let block_size_finding = size.map(|block_size_finding| {
-        BLOCK_SIZE_RULE
-            .finding(name, Status::Fail)
-            .with_current(block_size_finding)
-            .with_expected(expected_block_size)
-    });
+    // `desired_pods` can still count a removed node, so compare with the number of existing nodes.
+    let node_count = match &snapshot.nodes {
+        Ok(nodes) => nodes.len(),
+        Err(_) => node_hosts(platform).count(),
+    };
+    let is_ready = ready_pods as usize >= node_count;
 
-    // IP in IP does not exist for IPv6, so the platform's setting is that of the IPv4 pools.
-    let has_modes = family == Family::V4 && (spec.ipip_mode.is_some() || spec.vxlan_mode.is_some());
-    let [ipip, vxlan] = [&spec.ipip_mode, &spec.vxlan_mode]
-        .map(|mode| calico::parse_encap_mode(mode.as_deref().unwrap_or_default()));
-    let encap = ipip.zip(vxlan).and_then(|(ipip, vxlan)| calico::encap_from_modes(ipip, vxlan));
-    let encap = encap.filter(|encap| has_modes && *encap != cni.encap).map(|encap| {
-        ENCAP_RULE
-            .finding(name, Status::Fail)
-            .with_current(calico::encap_name(encap))
-            .with_expected(calico::encap_name(cni.encap))
-    });
-    block_size_finding.into_iter().chain(encap).collect()
+    CALICO_READY_RULE
+        .pass_if(CALICO_NODE, is_ready)
+        .with_current(format!("{ready_pods} ready, {desired_pods} wanted"))
+        .with_expected(format!("{node_count} ready"))
 }
 
-fn container_differences(cni: &Cni, daemon_set: &DaemonSet) -> Vec<Finding> {
-    let containers = daemon_set.spec["template"]["spec"]["containers"].as_array().into_iter().flatten();
-    let mut findings = Vec::new();
-    for container in containers.filter(|container| container["name"] == "calico-node") {
-        let image = container["image"].as_str().and_then(|image| image.split('@').next()?.rsplit('/').next());
-        if let Some((_, tag)) = image.and_then(|image| image.split_once(':'))
-            && tag.trim_start_matches('v') != cni.calico.trim_start_matches('v')
-        {
-            findings.push(
-                VERSION_RULE
-                    .finding("calico-node", Status::Fail)
-                    .with_current(tag)
-                    .with_expected(&cni.calico),
-            );
-        }
+fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
+    let Ok(cidr) = pool.spec.cidr.parse::<Cidr>() else { return Vec::new() };
+    if !pool.spec.is_for_pods() {
+        return Vec::new();
+    }
 
-        let variables = container["env"].as_array().into_iter().flatten();
-        let method = variables.rev().find(|variable| variable["name"] == "IP_AUTODETECTION_METHOD");
-        if let Some(method) = method.and_then(|variable| variable["value"].as_str())
-            && method != cni.autodetect
-        {
-            findings.push(
-                AUTODETECT_RULE
-                    .finding("calico-node", Status::Fail)
-                    .with_current(method)
-                    .with_expected(&cni.autodetect),
-            );
-        }
+    let mut findings = Vec::new();
+    if cidr.family() == Family::V4 {
+        findings.extend(block_size_difference(pool, cni.block_size));
+        // IP in IP does not exist for IPv6, so the platform's setting is that of the IPv4 pools.
+        findings.extend(encap_difference(cni, pool));
+    } else {
+        findings.extend(block_size_difference(pool, cni.block_size6));
+    }
+    findings
+}
+
+fn block_size_difference(pool: &IpPool, expected_size: u8) -> Option<Finding> {
+    let size = pool.spec.block_size?;
+    if size == expected_size {
+        return None;
+    }
+
+    let finding = BLOCK_SIZE_RULE.finding(&pool.metadata.name, Status::Fail);
+    Some(finding.with_current(size).with_expected(expected_size))
+}
+
+fn encap_difference(cni: &Cni, pool: &IpPool) -> Option<Finding> {
+    let spec = &pool.spec;
+    if spec.ipip_mode.is_none() && spec.vxlan_mode.is_none() {
+        return None;
+    }
+
+    let ipip = calico::parse_encap_mode(spec.ipip_mode.as_deref().unwrap_or_default())?;
+    let vxlan = calico::parse_encap_mode(spec.vxlan_mode.as_deref().unwrap_or_default())?;
+    let encap = calico::encap_from_modes(ipip, vxlan)?;
+    if encap == cni.encap {
+        return None;
+    }
+
+    let finding = ENCAP_RULE.finding(&pool.metadata.name, Status::Fail);
+    Some(finding.with_current(calico::encap_name(encap)).with_expected(calico::encap_name(cni.encap)))
+}
+
+fn container_differences(cni: &Cni, container: &Container) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if let Some(tag) = container.image_tag()
+        && tag.trim_start_matches('v') != cni.calico.trim_start_matches('v')
+    {
+        let finding = VERSION_RULE.finding(CALICO_NODE, Status::Fail);
+        findings.push(finding.with_current(tag).with_expected(&cni.calico));
+    }
+
+    if let Some(method) = container.variable("IP_AUTODETECTION_METHOD")
+        && method != cni.autodetect
+    {
+        let finding = AUTODETECT_RULE.finding(CALICO_NODE, Status::Fail);
+        findings.push(finding.with_current(method).with_expected(&cni.autodetect));
     }
 
     findings
@@ -176,6 +189,7 @@ fn check_pool_cidrs(pod_cidr: Cidr, pools: &[IpPool]) -> Finding {
         .filter_map(|pool| pool.spec.cidr.parse::<Cidr>().ok())
         .filter(|cidr| cidr.family() == pod_cidr.family())
         .collect();
+
     let status = if cidrs.is_empty() || !cidrs.iter().all(|cidr| pod_cidr.covers(cidr)) {
         Status::Fail
     } else if cidrs.contains(&pod_cidr) {
@@ -184,6 +198,7 @@ fn check_pool_cidrs(pod_cidr: Cidr, pools: &[IpPool]) -> Finding {
         // Smaller pools may be intended, such as one per rack.
         Status::Warn
     };
+
     let finding = POOL_CIDR_RULE.finding(CLUSTER_TARGET, status).with_expected(pod_cidr);
     if cidrs.is_empty() { finding.with_current("no pool") } else { finding.with_current(comma_list(cidrs)) }
 }

@@ -7,6 +7,7 @@ use platform::Platform;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::calico_node::CalicoNode;
 use crate::snapshot::{ApiServer, FetchResult, Snapshot};
 
 pub(super) const NOW: SystemTime = SystemTime::UNIX_EPOCH;
@@ -71,10 +72,8 @@ pub(super) fn snapshot_with_nodes(nodes: Vec<Value>) -> Snapshot {
             .into_fetched(),
         dns_endpoints: from_json::<Vec<_>>(json!([{"endpoints": [{"addresses": ["10.244.31.2"]}]}]))
             .into_fetched(),
-        calico: from_json::<kubernetes::DaemonSet>(
-            json!({"status": {"desiredNumberScheduled": 5, "numberReady": 5}}),
-        )
-        .into_fetched(),
+        calico: from_json::<CalicoNode>(json!({"status": {"desiredNumberScheduled": 5, "numberReady": 5}}))
+            .into_fetched(),
         pools: from_json::<Vec<_>>(json!([{"spec": {"cidr": "10.244.0.0/16"}}])).into_fetched(),
         servers: ["cp1", "cp2", "cp3"].map(server).to_vec(),
         vips: vec![server("10.77.0.100")],

@@ -334,9 +334,10 @@ fn calico_settings_that_differ_from_the_platform_are_reported() {
         let pool = json!([{"metadata": {"name": "pool"},
             "spec": {"cidr": "10.244.0.0/16", "blockSize": block_size, "vxlanMode": vxlan}}]);
         snapshot.pools = Ok(serde_json::from_value(pool).unwrap());
-        snapshot.calico.as_mut().unwrap().spec = json!({"template": {"spec": {"containers": [{"name": "calico-node",
+        let spec = json!({"template": {"spec": {"containers": [{"name": "calico-node",
             "image": format!("mirror.test:5000/calico/node:{tag}"),
             "env": [{"name": "IP_AUTODETECTION_METHOD", "value": method}]}]}}});
+        snapshot.calico.as_mut().unwrap().spec = serde_json::from_value(spec).unwrap();
         problems(&snapshot)
     };
 
