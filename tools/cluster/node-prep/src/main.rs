@@ -121,9 +121,11 @@ use file_transaction::{FileTree, InspectionReport};
 use node::{Area, Kernel, Machine, Options, Requirements};
 use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::{Platform, Selinux};
-use records::Status;
+use records::{Finding, Status};
 
 use crate::upgrade::Transaction;
+
+const INSPECTION_CONTEXT: &str = "looking at the machine";
 
 #[derive(Parser)]
 struct Args {
@@ -219,49 +221,68 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
-        Command::Check(prep) => {
-            let inspection = prep.inspect(&prep.platform()?, None)?;
-            plan_apply::check(&inspection.tree, &inspection.report, out)
-        }
-        Command::Plan { prep, refresh } => {
-            upgrade::validate_args(prep)?;
-            let platform = prep.platform()?;
-            let mut inspection = prep.inspect(&platform, None)?;
-            downgrade_unfixable(&mut inspection.report, &prep.target);
-            let files_answer = plan_apply::plan_report(&inspection.tree, &inspection.report, out)?;
-            let packages = Transaction::new(prep, &platform, &inspection, *refresh)?;
-            Ok(combine_answers(
-                files_answer,
-                packages.map_or(Ok(Answer::Yes), |it| it.plan(&inspection.host, out))?,
-            ))
-        }
-        Command::Apply { prep, keep } => {
-            upgrade::validate_args(prep)?;
-            let platform = prep.platform()?;
-            let _lock = prep.target.lock_node()?;
-            let inspection = prep.inspect(&platform, Some(out))?;
-            plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
-
-            let refresh = prep.upgrade != UpgradeScope::None || !inspection.missing_packages.is_empty();
-            let packages = Transaction::new(prep, &platform, &inspection, refresh)?;
-            let packages_answer = packages.map_or(Ok(Answer::Yes), |it| it.apply(&inspection.host, out))?;
-            let mut report_after_apply = prep.inspect(&platform, None)?.report;
-            if prep.includes_packages() {
-                let findings = report_after_apply.findings.iter().map(|item| &item.finding);
-                findings
-                    .filter(|finding| finding.check == "reboot-required" && finding.status == Status::Warn)
-                    .for_each(cli::warn_finding);
-            }
-
-            downgrade_unfixable(&mut report_after_apply, &prep.target);
-            Ok(combine_answers(
-                packages_answer,
-                plan_apply::verify(&inspection.report, &report_after_apply, out)?,
-            ))
-        }
+        Command::Check(prep) => check(prep, out),
+        Command::Plan { prep, refresh } => plan(prep, *refresh, out),
+        Command::Apply { prep, keep } => apply(prep, keep.keep, out),
         Command::Undo(FileUndoArgs { root_args: target, id }) => {
             let _lock = target.lock_node()?;
-            plan_apply::undo(&open_tree(target, &target.host_name()?)?, *id, out)
+            let tree = open_tree(target, &target.host_name()?)?;
+            plan_apply::undo(&tree, *id, out)
+        }
+    }
+}
+
+fn check(prep: &PrepArgs, out: &mut Out) -> cli::Result {
+    let platform = prep.platform()?;
+    let inspection = prep.inspect(&platform, None)?;
+    plan_apply::check(&inspection.tree, &inspection.report, out)
+}
+
+fn plan(prep: &PrepArgs, refresh: bool, out: &mut Out) -> cli::Result {
+    upgrade::validate_args(prep)?;
+    let platform = prep.platform()?;
+
+    let mut inspection = prep.inspect(&platform, None)?;
+    downgrade_unfixable(&mut inspection.report, &prep.target);
+    let files_answer = plan_apply::plan_report(&inspection.tree, &inspection.report, out)?;
+
+    let packages_answer = match Transaction::new(prep, &platform, &inspection, refresh)? {
+        Some(packages) => packages.plan(&inspection.host, out)?,
+        None => Answer::Yes,
+    };
+    Ok(combine_answers(files_answer, packages_answer))
+}
+
+fn apply(prep: &PrepArgs, keep: usize, out: &mut Out) -> cli::Result {
+    upgrade::validate_args(prep)?;
+    let platform = prep.platform()?;
+    let _lock = prep.target.lock_node()?;
+
+    let inspection = prep.inspect(&platform, Some(out))?;
+    plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep, out)?;
+
+    let refresh = prep.upgrade != UpgradeScope::None || !inspection.missing_packages.is_empty();
+    let packages = Transaction::new(prep, &platform, &inspection, refresh)?;
+    let packages_answer = match packages {
+        Some(packages) => packages.apply(&inspection.host, out)?,
+        None => Answer::Yes,
+    };
+
+    let mut report_after_apply = prep.inspect(&platform, None)?.report;
+    if prep.includes_packages() {
+        warn_about_reboot(&report_after_apply);
+    }
+    downgrade_unfixable(&mut report_after_apply, &prep.target);
+
+    let files_answer = plan_apply::verify(&inspection.report, &report_after_apply, out)?;
+    Ok(combine_answers(packages_answer, files_answer))
+}
+
+fn warn_about_reboot(report: &InspectionReport) {
+    for item in &report.findings {
+        let finding = &item.finding;
+        if finding.check == "reboot-required" && finding.status == Status::Warn {
+            cli::warn_finding(finding);
         }
     }
 }
@@ -270,15 +291,23 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 /// and, in a container, settings of the host's kernel.
 fn downgrade_unfixable(report: &mut InspectionReport, target: &RootArgs) {
     let is_container = machine(target).is_container();
-    for item in report.findings.iter_mut().filter(|item| !item.is_fixable && item.finding.is_failing()) {
+    for item in &mut report.findings {
         let finding = &mut item.finding;
-        let is_kernel = ["cgroup", "module", "sysctl"].contains(&finding.check.as_str())
-            && finding.file.as_ref().is_none_or(|file| file.starts_with("/proc/"));
-        if finding.status == Status::Unknown || (is_container && is_kernel) {
+        if item.is_fixable || !finding.is_failing() {
+            continue;
+        }
+
+        if finding.status == Status::Unknown || (is_container && is_about_kernel(finding)) {
             cli::warn_finding(finding);
             finding.status = Status::Warn;
         }
     }
+}
+
+/// Whether a finding is about the running kernel, and not about a file that configures it.
+fn is_about_kernel(finding: &Finding) -> bool {
+    ["cgroup", "module", "sysctl"].contains(&finding.check.as_str())
+        && finding.file.as_ref().is_none_or(|file| file.starts_with("/proc/"))
 }
 
 fn combine_answers(first: Answer, second: Answer) -> Answer {
@@ -308,39 +337,28 @@ impl PrepArgs {
             selinux_permissive: self.selinux.is_some() || platform.defaults.selinux == Selinux::Permissive,
         };
         let requirements = Requirements { platform, host, options };
+
         let tree = open_tree(&self.target, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
 
-        let mut inspection = Inspection {
-            tree,
-            host: host.name.clone(),
-            report: InspectionReport::new(node::TOOL, &host.name),
-            missing_packages: Vec::new(),
-            has_joined: machine.has_joined(),
-        };
+        let has_joined = machine.has_joined();
+        let mut report = InspectionReport::new(node::TOOL, &host.name);
         for area in self.areas() {
-            inspection
-                .report
-                .append(node::check(area, &machine, &requirements).context("looking at the machine")?);
+            let area_report = node::check(area, &machine, &requirements).context(INSPECTION_CONTEXT)?;
+            report.append(area_report);
         }
 
-        if self.includes_packages() && machine.is_running() && !self.only.contains(&AreaArg::Reboot) {
-            let mut reboot =
-                node::check(Area::Reboot, &machine, &requirements).context("looking at the machine")?;
-            reboot.findings.retain(|item| item.finding.status != Status::Pass);
-            for item in &mut reboot.findings {
-                item.finding.status = Status::Warn;
-            }
-            inspection.report.append(reboot);
-        }
-
+        let mut missing_packages = Vec::new();
         if self.includes_packages() {
-            inspection.missing_packages =
-                node::missing_packages(&machine, &requirements).context("looking at the machine")?;
+            if machine.is_running() && !self.only.contains(&AreaArg::Reboot) {
+                report.append(reboot_warnings(&machine, &requirements)?);
+            }
+            missing_packages = node::missing_packages(&machine, &requirements).context(INSPECTION_CONTEXT)?;
         }
-        Ok(inspection)
+
+        Ok(Inspection { tree, host: host.name.clone(), report, missing_packages, has_joined })
     }
 
     /// Returns the selected areas in execution order. Modules precede sysctl, because they provide some of
@@ -359,19 +377,31 @@ impl PrepArgs {
             (AreaArg::Reboot, Area::Reboot),
         ];
 
-        let is_selected = |arg| {
-            if self.only.is_empty() {
-                !matches!(arg, AreaArg::Packages | AreaArg::Reboot)
-            } else {
-                self.only.contains(&arg)
-            }
-        };
-        ordered_areas.into_iter().filter(|(arg, _)| is_selected(*arg)).map(|(_, area)| area).collect()
+        ordered_areas.into_iter().filter(|(arg, _)| self.is_selected(*arg)).map(|(_, area)| area).collect()
+    }
+
+    fn is_selected(&self, area: AreaArg) -> bool {
+        if self.only.is_empty() {
+            !matches!(area, AreaArg::Packages | AreaArg::Reboot)
+        } else {
+            self.only.contains(&area)
+        }
     }
 
     fn includes_packages(&self) -> bool {
         self.only.contains(&AreaArg::Packages)
     }
+}
+
+/// Returns the problems of the reboot area as warnings, for a run that has selected the packages but not that area.
+fn reboot_warnings(machine: &Machine, requirements: &Requirements) -> cli::Result<InspectionReport> {
+    let mut report = node::check(Area::Reboot, machine, requirements).context(INSPECTION_CONTEXT)?;
+
+    report.findings.retain(|item| item.finding.status != Status::Pass);
+    for item in &mut report.findings {
+        item.finding.status = Status::Warn;
+    }
+    Ok(report)
 }
 
 fn machine(target: &RootArgs) -> Machine {
