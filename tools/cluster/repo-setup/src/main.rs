@@ -130,7 +130,7 @@ use file_transaction::{FileTree, InspectionReport};
 use node::{KubernetesUrl, Machine};
 use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::{Host, Platform, Role};
-use records::Status;
+use records::{Finding, Status};
 
 use crate::desired::{Blockers, DesiredRepository, KeyFile};
 use crate::key::KeyPolicy;
@@ -138,6 +138,7 @@ use crate::repository::Repository;
 use crate::system::Distribution;
 
 const TOOL: &str = "repo-setup";
+const INSPECTION_CONTEXT: &str = "looking at the machine";
 
 #[derive(Parser)]
 struct Args {
@@ -232,37 +233,50 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
-        Command::Check(options) => {
-            let Inspection { tree, mut report, .. } = options.inspect(&options.inputs()?, None)?;
-            if options.has_unpackaged_kubelet().context("looking at the machine")? {
-                report.findings.clear();
-                let reason = "the kubelet here is a plain binary, not a package, as kubespray installs it";
-                report.not_applicable("repository", reason).file(UNPACKAGED_KUBELET);
-            }
-            plan_apply::check(&tree, &report, out)
-        }
-        Command::Plan(options) => {
-            let inspection = options.inspect(&options.inputs()?, None)?;
-            if inspection.is_blocked()? {
-                return inspection.report_blockers(out);
-            }
-            plan_apply::plan_report(&inspection.tree, &inspection.report, out)
-        }
-        Command::Apply { options, keep } => {
-            let inputs = options.inputs()?;
-            let _lock = options.target.lock_node()?;
-            let inspection = options.inspect(&inputs, Some(out))?;
-            if inspection.is_blocked()? {
-                return inspection.report_blockers(out);
-            }
-            plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
-            plan_apply::verify(&inspection.report, &options.inspect(&inputs, None)?.report, out)
-        }
+        Command::Check(options) => check(options, out),
+        Command::Plan(options) => plan(options, out),
+        Command::Apply { options, keep } => apply(options, keep.keep, out),
         Command::Undo(undo) => {
             let _lock = undo.root_args.lock_node()?;
             undo.run(TOOL, out)
         }
     }
+}
+
+fn check(options: &SetupArgs, out: &mut Out) -> cli::Result {
+    let inputs = options.inputs()?;
+    let Inspection { tree, mut report, .. } = options.inspect(&inputs, None)?;
+
+    if options.has_unpackaged_kubelet().context(INSPECTION_CONTEXT)? {
+        report.findings.clear();
+        let reason = "the kubelet here is a plain binary, not a package, as kubespray installs it";
+        report.not_applicable("repository", reason).file(UNPACKAGED_KUBELET);
+    }
+    plan_apply::check(&tree, &report, out)
+}
+
+fn plan(options: &SetupArgs, out: &mut Out) -> cli::Result {
+    let inputs = options.inputs()?;
+    let inspection = options.inspect(&inputs, None)?;
+    if inspection.is_blocked()? {
+        return inspection.report_blockers(out);
+    }
+
+    plan_apply::plan_report(&inspection.tree, &inspection.report, out)
+}
+
+fn apply(options: &SetupArgs, keep: usize, out: &mut Out) -> cli::Result {
+    let inputs = options.inputs()?;
+    let _lock = options.target.lock_node()?;
+
+    let before = options.inspect(&inputs, Some(out))?;
+    if before.is_blocked()? {
+        return before.report_blockers(out);
+    }
+    plan_apply::apply(&before.tree, &before.report.desired_entries, keep, out)?;
+
+    let after = options.inspect(&inputs, None)?;
+    plan_apply::verify(&before.report, &after.report, out)
 }
 
 /// Location of a kubelet that was installed as a plain binary.
@@ -278,16 +292,16 @@ struct Inspection {
 /// The platform document and the key files. They are read only once, because they may be pipes.
 struct Inputs {
     platform: Platform,
-    keys: [Option<KeyFile>; 2],
+    kubernetes_key: Option<KeyFile>,
+    docker_key: Option<KeyFile>,
 }
 
 impl SetupArgs {
     fn inputs(&self) -> cli::Result<Inputs> {
         let platform = self.file.parse_document(platform::parse)?;
-        Ok(Inputs {
-            platform,
-            keys: [read_key_file(self.key.as_deref())?, read_key_file(self.docker_key.as_deref())?],
-        })
+        let kubernetes_key = read_key_file(self.key.as_deref())?;
+        let docker_key = read_key_file(self.docker_key.as_deref())?;
+        Ok(Inputs { platform, kubernetes_key, docker_key })
     }
 
     /// Returns whether the kubelet is installed without a package.
@@ -295,7 +309,12 @@ impl SetupArgs {
         let machine = Machine::tree(&self.target.root);
         let dpkg_status = machine.read_text("/var/lib/dpkg/status")?.unwrap_or_default();
         let is_packaged = conf::dpkg::parse_packages(&dpkg_status).any(|package| package.name == "kubelet");
-        Ok(!is_packaged && machine.read_bytes(UNPACKAGED_KUBELET)?.is_some())
+        if is_packaged {
+            return Ok(false);
+        }
+
+        let binary = machine.read_bytes(UNPACKAGED_KUBELET)?;
+        Ok(binary.is_some())
     }
 
     /// Inspects the host. With `recover`, as in `apply`, first cleans up after a killed run.
@@ -313,26 +332,28 @@ impl SetupArgs {
         } else {
             report.not_applicable("repository", "no kubelet runs here");
         }
+
         Ok(Inspection { tree, report, blockers })
     }
 
     fn inspect_repositories(
         &self,
-        Inputs { platform, keys }: &Inputs,
+        inputs: &Inputs,
         host: &Host,
         report: &mut InspectionReport,
         blockers: &mut Blockers,
     ) -> cli::Result<()> {
-        const ERROR_CONTEXT: &str = "looking at the machine";
-
+        let platform = &inputs.platform;
         let machine = Machine::tree(&self.target.root);
         let distribution = Distribution::detect(self.os.as_deref(), &machine, host)?;
-        let mut apt = apt::SourceFiles::load(&machine).context(ERROR_CONTEXT)?;
-        let mut dnf = dnf::RepoConfig::load(&machine).context(ERROR_CONTEXT)?;
+        let uses_dnf = distribution.family == Family::RedHat;
+
+        let mut apt = apt::SourceFiles::load(&machine).context(INSPECTION_CONTEXT)?;
+        let mut dnf = dnf::RepoConfig::load(&machine).context(INSPECTION_CONTEXT)?;
         apt.check_syntax(report);
 
         for repository in &self.repos {
-            let desired_repo = self.desired_repository(*repository, &distribution, platform, host, keys)?;
+            let desired_repo = self.desired_repository(*repository, &distribution, inputs, host)?;
             if *repository == Repository::Kubernetes && !self.force {
                 let cluster_version = &platform.cluster.kubernetes;
                 let configured_minor = apt.configured_minor().or(dnf.configured_minor());
@@ -345,11 +366,12 @@ impl SetupArgs {
                 )?;
             }
 
-            let setup_result = match distribution.family {
-                Family::RedHat => dnf.set_up(&machine, &desired_repo, report),
-                _ => apt.set_up(&machine, &desired_repo, report),
+            let setup_result = if uses_dnf {
+                dnf.set_up(&machine, &desired_repo, report)
+            } else {
+                apt.set_up(&machine, &desired_repo, report)
             };
-            let Blockers { has_bad_key, missing_keys, .. } = setup_result.context(ERROR_CONTEXT)?;
+            let Blockers { has_bad_key, missing_keys, .. } = setup_result.context(INSPECTION_CONTEXT)?;
             blockers.has_bad_key |= has_bad_key;
             blockers.missing_keys.extend(missing_keys);
         }
@@ -357,19 +379,21 @@ impl SetupArgs {
         let has_docker = self.repos.contains(&Repository::Docker);
         let facts =
             containerd::Facts::gather(&machine, self.target.is_live(), platform, self.force, has_docker)?;
-        match facts.hold(report) {
-            Some(hold) if distribution.family == Family::RedHat => dnf.hold_containerd(&hold, report),
-            Some(hold) => pin::hold_containerd(&machine, &hold, report).context(ERROR_CONTEXT)?,
-            None => {}
+        if let Some(hold) = facts.hold(report) {
+            if uses_dnf {
+                dnf.hold_containerd(&hold, report);
+            } else {
+                pin::hold_containerd(&machine, &hold, report).context(INSPECTION_CONTEXT)?;
+            }
         }
 
-        if distribution.family == Family::RedHat {
+        if uses_dnf {
             dnf.set_proxy(platform, report);
         } else {
             let direct_hosts = node::package_manager::sources::direct_hosts(platform, &apt.text());
-            let settings =
-                platform.network.proxy.as_ref().map(|it| proxy::apt_settings(&it.url, direct_hosts));
-            proxy::check_apt(&machine, settings, report).context(ERROR_CONTEXT)?;
+            let site_proxy = platform.network.proxy.as_ref();
+            let settings = site_proxy.map(|site_proxy| proxy::apt_settings(&site_proxy.url, direct_hosts));
+            proxy::check_apt(&machine, settings, report).context(INSPECTION_CONTEXT)?;
         }
 
         apt.stage_edits(&machine, report);
@@ -384,91 +408,116 @@ impl SetupArgs {
         &'a self,
         repository: Repository,
         distribution: &'a Distribution,
-        platform: &'a Platform,
+        inputs: &'a Inputs,
         host: &Host,
-        keys: &'a [Option<KeyFile>; 2],
     ) -> cli::Result<DesiredRepository<'a>> {
+        // Docker's repository for apt has a suite for each codename, so an unknown one is an error.
+        if repository == Repository::Docker && distribution.family == Family::Debian {
+            distribution.codename()?;
+        }
+
+        let platform = &inputs.platform;
         let (_, platform_minor) = platform.kubernetes_version(host);
         let minor = self.minor.unwrap_or(platform_minor);
         let full_version = host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes);
         let version_pattern =
             if minor == platform_minor { format!("{full_version}-*") } else { format!("1.{minor}.*") };
-        let kubernetes = platform.packages.kubernetes.as_ref();
-        let docker = platform.packages.docker.as_ref();
-        let mirror = self.mirror.as_deref().or_else(|| kubernetes?.mirror.as_deref());
-        let (key, pins, source, mirror) = match repository {
-            Repository::Kubernetes => (&keys[0], &self.fingerprint, kubernetes, mirror),
-            Repository::Docker => {
-                let has_both = |url: &&str| {
-                    KubernetesUrl::parse(url).is_none()
-                        && !url.starts_with(Repository::Kubernetes.upstream_url())
-                };
 
-                (
-                    &keys[1],
-                    &self.docker_fingerprint,
-                    docker,
-                    self.docker_mirror
-                        .as_deref()
-                        .or_else(|| docker?.mirror.as_deref())
-                        .or(mirror.filter(has_both)),
-                )
-            }
+        let mirror = match repository {
+            Repository::Kubernetes => self.kubernetes_mirror(platform),
+            Repository::Docker => self.docker_mirror(platform),
         };
+        let key = match repository {
+            Repository::Kubernetes => inputs.kubernetes_key.as_ref(),
+            Repository::Docker => inputs.docker_key.as_ref(),
+        };
+        let key_policy = KeyPolicy::new(self.fingerprints(repository, platform));
 
-        if repository == Repository::Docker && distribution.family == Family::Debian {
-            distribution.codename()?;
+        Ok(DesiredRepository { repository, distribution, minor, version_pattern, mirror, key, key_policy })
+    }
+
+    /// Returns the mirror of `--mirror`, or else that of the document.
+    fn kubernetes_mirror<'a>(&'a self, platform: &'a Platform) -> Option<&'a str> {
+        if let Some(mirror) = &self.mirror {
+            return Some(mirror);
+        }
+        platform.packages.kubernetes.as_ref()?.mirror.as_deref()
+    }
+
+    /// Returns the mirror of `--docker-mirror`, else that of the document, else that of Kubernetes if it has both.
+    fn docker_mirror<'a>(&'a self, platform: &'a Platform) -> Option<&'a str> {
+        if let Some(mirror) = &self.docker_mirror {
+            return Some(mirror);
+        }
+        if let Some(source) = &platform.packages.docker
+            && let Some(mirror) = &source.mirror
+        {
+            return Some(mirror);
         }
 
-        let key_policy =
-            KeyPolicy::new(source.filter(|_| pins.is_empty()).map_or(pins, |it| &it.fingerprints).clone());
-        Ok(DesiredRepository {
-            repository,
-            distribution,
-            minor,
-            version_pattern,
-            mirror,
-            key: key.as_ref(),
-            key_policy,
-        })
+        let mirror = self.kubernetes_mirror(platform)?;
+        let has_only_kubernetes = KubernetesUrl::parse(mirror).is_some()
+            || mirror.starts_with(Repository::Kubernetes.upstream_url());
+        if has_only_kubernetes { None } else { Some(mirror) }
+    }
+
+    /// Returns the expected fingerprints: those of the command line, or else those of the document.
+    fn fingerprints(&self, repository: Repository, platform: &Platform) -> Vec<String> {
+        let (from_options, source) = match repository {
+            Repository::Kubernetes => (&self.fingerprint, &platform.packages.kubernetes),
+            Repository::Docker => (&self.docker_fingerprint, &platform.packages.docker),
+        };
+
+        if from_options.is_empty()
+            && let Some(source) = source
+        {
+            return source.fingerprints.clone();
+        }
+        from_options.clone()
     }
 }
 
 /// Reads the key file named on the command line, if any.
 fn read_key_file(path: Option<&Path>) -> cli::Result<Option<KeyFile>> {
-    let read_key = |path: &Path| -> cli::Result<KeyFile> {
-        let bytes = files::read(path, pki::openpgp::MAX_KEYRING_BYTES).context("reading the key")?;
-        Ok(KeyFile { path: path.display().to_string(), bytes })
-    };
-    path.map(read_key).transpose()
+    let Some(path) = path else { return Ok(None) };
+
+    let bytes = files::read(path, pki::openpgp::MAX_KEYRING_BYTES).context("reading the key")?;
+    Ok(Some(KeyFile { path: path.display().to_string(), bytes }))
 }
 
 impl Inspection {
     /// Returns whether a guard blocks all changes. Fails if a key is missing.
     fn is_blocked(&self) -> cli::Result<bool> {
-        if self.blockers.has_version_mismatch || self.blockers.missing_keys.is_empty() {
-            return Ok(self.blockers.has_version_mismatch || self.blockers.has_bad_key);
+        if self.blockers.has_version_mismatch {
+            return Ok(true);
         }
-        let hint = "fetch it, compare its fingerprint, and give it with --key or --docker-key";
-        Err(Error::invalid_all("looking for keys", &self.blockers.missing_keys).hint(hint))
+
+        if !self.blockers.missing_keys.is_empty() {
+            let hint = "fetch it, compare its fingerprint, and give it with --key or --docker-key";
+            return Err(Error::invalid_all("looking for keys", &self.blockers.missing_keys).hint(hint));
+        }
+        Ok(self.blockers.has_bad_key)
     }
 
     /// Prints the findings that forbid all changes: a bad key, or another version on a joined node.
     fn report_blockers(&self, out: &mut Out) -> cli::Result {
         let findings = self.report.findings.iter().map(|item| &item.finding);
-        let is_guard = |check: &str| {
-            check == joined::VERSION_CHECK || (self.blockers.has_bad_key && check.starts_with("key"))
-        };
-        let blocking_findings: Vec<_> =
-            findings.filter(|finding| finding.status == Status::Fail && is_guard(&finding.check)).collect();
+        let blocking_findings: Vec<_> = findings.filter(|finding| self.is_blocking(finding)).collect();
+
         for finding in &blocking_findings {
             out.emit(*finding)?;
         }
-
         for finding in blocking_findings {
             let file = finding.file.as_deref().unwrap_or(&finding.check);
             cli::warn(format!("refused: {file}: {}", finding.why));
         }
+
         Ok(Answer::No)
+    }
+
+    fn is_blocking(&self, finding: &Finding) -> bool {
+        let is_about_version = finding.check == joined::VERSION_CHECK;
+        let is_about_bad_key = self.blockers.has_bad_key && finding.check.starts_with("key");
+        finding.status == Status::Fail && (is_about_version || is_about_bad_key)
     }
 }
