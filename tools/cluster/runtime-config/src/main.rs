@@ -140,7 +140,7 @@ use cli::{Answer, Context, Error, Input, Out};
 use file_transaction::{DesiredEntry, FileTree};
 use node::Machine;
 use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
-use platform::Platform;
+use platform::{Host, Platform};
 use records::{Finding, Rule, Severity, Status};
 
 use crate::checks::TOOL;
@@ -153,6 +153,9 @@ const VERSION_HINT: &str =
     "set cluster.runtime.containerd in the platform document, or use --containerd-version";
 
 const MAX_SECRETS_BYTES: u64 = 16 << 20;
+
+/// The checks that may fail while containerd can still start.
+const HARMLESS_CHECKS: [&str; 5] = ["release", "registry-mirror", "registry-login", "proxy", "open-files"];
 
 const PULL_RULE: Rule = Rule::new(
     TOOL,
@@ -212,39 +215,47 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
-        Command::Check(options) => {
-            let platform = options.platform()?;
-            let mut inspection = options.inspect(&platform, options.require_release(&platform)?, None)?;
-            inspection.inspect_service();
-            plan_apply::check(&inspection.tree, &inspection.evaluation.report, out)
-        }
-        Command::Plan(options) => {
-            let platform = options.platform()?;
-            // The plan for a new machine is made before its packages are installed.
-            let release = options.release(&platform)?.unwrap_or_else(|| {
-                cli::warn_with_hint(
-                    format!("containerd is not installed: planning for {}", Release::NEWEST),
-                    VERSION_HINT,
-                );
-                Release::NEWEST
-            });
-            let mut inspection = options.inspect(&platform, release, None)?.require_editable()?;
-            inspection.inspect_service();
-            plan_apply::plan_report(&inspection.tree, &inspection.evaluation.report, out)
-        }
+        Command::Check(options) => check(options, out),
+        Command::Plan(options) => plan(options, out),
         Command::Apply { options, restart, keep } => apply(options, *restart, keep.keep, out),
-        Command::Undo(undo) => {
-            let _lock = undo.root_args.lock_node()?;
-            let answer = undo.run(TOOL, out)?;
-            if answer == Answer::Yes && undo.root_args.is_live() && service::is_running() {
-                cli::warn_with_hint(
-                    service::OUTDATED_MESSAGE,
-                    "`systemctl daemon-reload && systemctl restart containerd`",
-                );
-            }
-            Ok(answer)
-        }
+        Command::Undo(options) => undo(options, out),
     }
+}
+
+fn check(options: &ConfigArgs, out: &mut Out) -> cli::Result {
+    let platform = options.platform()?;
+    let release = options.require_release(&platform)?;
+
+    let mut inspection = options.inspect(&platform, release, None)?;
+    inspection.inspect_service();
+    plan_apply::check(&inspection.tree, &inspection.evaluation.report, out)
+}
+
+fn plan(options: &ConfigArgs, out: &mut Out) -> cli::Result {
+    let platform = options.platform()?;
+
+    // The plan for a new machine is made before its packages are installed.
+    let known_release = options.release(&platform)?;
+    let release = known_release.unwrap_or(Release::NEWEST);
+    if known_release.is_none() {
+        cli::warn_with_hint(format!("containerd is not installed: planning for {release}"), VERSION_HINT);
+    }
+
+    let mut inspection = options.inspect(&platform, release, None)?;
+    inspection.require_editable()?;
+    inspection.inspect_service();
+    plan_apply::plan_report(&inspection.tree, &inspection.evaluation.report, out)
+}
+
+fn undo(options: &FileUndoArgs, out: &mut Out) -> cli::Result {
+    let _lock = options.root_args.lock_node()?;
+    let answer = options.run(TOOL, out)?;
+
+    if answer == Answer::Yes && options.root_args.is_live() && service::is_running() {
+        let hint = "`systemctl daemon-reload && systemctl restart containerd`";
+        cli::warn_with_hint(service::OUTDATED_MESSAGE, hint);
+    }
+    Ok(answer)
 }
 
 fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli::Result {
@@ -255,58 +266,53 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
     let platform = options.platform()?;
     let _lock = options.target.lock_node()?;
     let release = options.require_release(&platform)?;
-    let initial_inspection = options.inspect(&platform, release, Some(out))?.require_editable()?;
-    let report = &initial_inspection.evaluation.report;
-    if !initial_inspection.is_confirmed {
-        return plan_apply::report_remaining(
-            0,
-            &report.unfixable_failures().cloned().collect::<Vec<_>>(),
-            out,
-        );
+
+    let before = options.inspect(&platform, release, Some(out))?;
+    before.require_editable()?;
+    let report = &before.evaluation.report;
+    if !before.is_confirmed {
+        let failures: Vec<_> = report.unfixable_failures().cloned().collect();
+        return plan_apply::report_remaining(0, &failures, out);
     }
 
-    if let Some(finding) = initial_inspection.pull_pause_image()? {
+    let pull_failure = before.pull_pause_image()?;
+    if let Some(finding) = pull_failure {
         return plan_apply::report_remaining(0, &[finding], out);
     }
 
-    plan_apply::apply(&initial_inspection.tree, &report.desired_entries, keep, out)?;
-    let changed_paths = || report.desired_entries.iter().map(DesiredEntry::path);
+    plan_apply::apply(&before.tree, &report.desired_entries, keep, out)?;
+    let changed_paths: Vec<&Path> = report.desired_entries.iter().map(DesiredEntry::path).collect();
+    remove_empty_registry_dirs(&before.tree, &changed_paths);
 
-    // The directory of a removed hosts.toml would hide the mirrors of `_default`.
-    for directory in
-        changed_paths().filter(|path| path.ends_with(managed_files::HOSTS_FILE)).filter_map(Path::parent)
-    {
-        let _ = initial_inspection.tree.resolve(directory).map(std::fs::remove_dir);
+    let mut after = options.inspect(&platform, release, None)?;
+    if restart && after.has_service && after.can_start() && after.needs_restart(&changed_paths) {
+        let has_unit_changed = changed_paths.iter().any(|path| path.starts_with(managed_files::DROP_IN_DIR));
+        let answer = service::restart(has_unit_changed, out)?;
+        if answer == Answer::No {
+            return Ok(Answer::No);
+        }
     }
 
-    let mut final_inspection = options.inspect(&platform, release, None)?;
-    // Any other failure could keep containerd from starting again.
-    let is_harmless = |finding: &Finding| {
-        matches!(
-            finding.check.as_str(),
-            "release" | "registry-mirror" | "registry-login" | "proxy" | "open-files"
-        )
-    };
+    after.inspect_service();
+    plan_apply::verify(report, &after.evaluation.report, out)
+}
 
-    let can_start = final_inspection.evaluation.report.unfixable_failures().all(is_harmless);
-    let needs_restart = || {
-        changed_paths()
-            .any(|path| !path.ends_with(managed_files::HOSTS_FILE) && !path.ends_with(managed_files::CA_FILE))
-            || service::restart_reason(&final_inspection.evaluation.files, &final_inspection.desired)
-                .is_some()
-    };
-    if restart
-        && final_inspection.has_service
-        && can_start
-        && needs_restart()
-        && service::restart(changed_paths().any(|path| path.starts_with(managed_files::DROP_IN_DIR)), out)?
-            == Answer::No
-    {
-        return Ok(Answer::No);
+/// The directory of a removed hosts.toml would hide the mirrors of `_default`.
+fn remove_empty_registry_dirs(tree: &FileTree, changed_paths: &[&Path]) {
+    for path in changed_paths {
+        if path.ends_with(managed_files::HOSTS_FILE)
+            && let Some(directory) = path.parent()
+            && let Ok(real_directory) = tree.resolve(directory)
+        {
+            // This fails for a directory that still has files, which then stays.
+            let _ = std::fs::remove_dir(real_directory);
+        }
     }
+}
 
-    final_inspection.inspect_service();
-    plan_apply::verify(report, &final_inspection.evaluation.report, out)
+/// Whether containerd reads this file at each pull, so that a change of it needs no restart.
+fn is_registry_file(path: &Path) -> bool {
+    path.ends_with(managed_files::HOSTS_FILE) || path.ends_with(managed_files::CA_FILE)
 }
 
 /// The evaluation of a host's configuration, with the file tree to apply it to.
@@ -330,9 +336,12 @@ impl ConfigArgs {
         if self.containerd_version.is_some() {
             return Ok(self.containerd_version);
         }
-        if !evaluation::has_kubelet(self.target.find_host(platform)?) {
+
+        let host = self.target.find_host(platform)?;
+        if !evaluation::has_kubelet(host) {
             return Ok(Some(Release::NEWEST));
         }
+
         release::detect(&Machine::tree(&self.target.root), self.target.is_live(), platform)
     }
 
@@ -356,25 +365,51 @@ impl ConfigArgs {
         }
 
         let machine = Machine::tree(&self.target.root);
-        let mut desired_config = DesiredConfig::new(platform, host, release);
+        let desired = self.desired_config(platform, host, release)?;
+        let mut evaluation =
+            evaluation::inspect(&machine, host, &desired).context("looking at the machine")?;
+
+        let is_live = self.target.is_live();
+        let has_kubelet = evaluation::has_kubelet(host);
+        let is_confirmed = if self.verify && has_kubelet && evaluation.edit_errors.is_empty() {
+            verify::verify(&mut evaluation, &machine, is_live, host, &desired)?
+        } else {
+            true
+        };
+
+        Ok(Inspection { tree, evaluation, desired, is_confirmed, has_service: is_live && has_kubelet })
+    }
+
+    fn desired_config(
+        &self,
+        platform: &Platform,
+        host: &Host,
+        release: Release,
+    ) -> cli::Result<DesiredConfig> {
+        let mut desired = DesiredConfig::new(platform, host, release);
         if let Some(path) = &self.registry_secrets {
             let text = Input::File(path.clone()).read_text(MAX_SECRETS_BYTES)?;
-            desired_config.registry_secrets =
-                serde_json::from_str(&text).invalid("reading --registry-secrets")?;
-            desired_config.parse_registry_cas().context("reading a CA of --registry-secrets")?;
+            desired.registry_secrets = serde_json::from_str(&text).invalid("reading --registry-secrets")?;
+            desired.parse_registry_cas().context("reading a CA of --registry-secrets")?;
         }
 
-        let mut evaluation =
-            evaluation::inspect(&machine, host, &desired_config).context("looking at the machine")?;
-        let should_verify = self.verify && evaluation::has_kubelet(host) && evaluation.edit_errors.is_empty();
-        let is_confirmed = !should_verify
-            || verify::verify(&mut evaluation, &machine, self.target.is_live(), host, &desired_config)?;
-        let has_service = self.target.is_live() && evaluation::has_kubelet(host);
-        Ok(Inspection { tree, evaluation, desired: desired_config, is_confirmed, has_service })
+        Ok(desired)
     }
 }
 
 impl Inspection {
+    /// Whether none of the remaining failures could keep containerd from starting again.
+    fn can_start(&self) -> bool {
+        let mut failures = self.evaluation.report.unfixable_failures();
+        failures.all(|finding| HARMLESS_CHECKS.contains(&finding.check.as_str()))
+    }
+
+    /// Whether this run, or an earlier one, has changed files that containerd reads only when it starts.
+    fn needs_restart(&self, changed_paths: &[&Path]) -> bool {
+        changed_paths.iter().any(|path| !is_registry_file(path))
+            || service::restart_reason(&self.evaluation.files, &self.desired).is_some()
+    }
+
     /// Adds a finding if the files are correct but not yet in effect.
     fn inspect_service(&mut self) {
         let Evaluation { report, files, .. } = &mut self.evaluation;
@@ -395,17 +430,20 @@ impl Inspection {
         if !self.has_service || !Machine::running().has_joined() || service::is_down() {
             return Ok(None);
         }
+
         let failure = pull::failure(image, &self.evaluation.registry_dir, &self.desired)?;
-        Ok(failure.map(|message| {
-            PULL_RULE.finding(self.tree.target(), Status::Fail).with_current(message).with_expected(image)
-        }))
+        let Some(message) = failure else { return Ok(None) };
+
+        let finding = PULL_RULE.finding(self.tree.target(), Status::Fail);
+        Ok(Some(finding.with_current(message).with_expected(image)))
     }
 
     /// Fails if the file cannot be edited.
-    fn require_editable(self) -> cli::Result<Self> {
+    fn require_editable(&self) -> cli::Result<()> {
         if self.evaluation.edit_errors.is_empty() {
-            return Ok(self);
+            return Ok(());
         }
+
         let context = format!("reading {CONFIG_FILE}");
         Err(Error::invalid_all(context, &self.evaluation.edit_errors)
             .hint("`runtime-config check` shows what to do"))
