@@ -2,7 +2,7 @@
 //!
 //! Git adds the withdrawals that the log lacks: those of a return without helm-bump, and lines that a commit has removed.
 
-use app_files::release_log::{Deployment, Release, Timeline};
+use app_files::release_log::{Deployment, Log, Release, Timeline};
 use cli::Error;
 use delivery_records::ChartImage;
 use oci::Reference;
@@ -22,9 +22,24 @@ pub(crate) struct History {
     pub(crate) in_file: Option<Release>,
     /// Whether the log has the image.
     pub(crate) is_logged: bool,
-    /// Whether the file is in a clone that lacks earlier commits.
-    is_shallow: bool,
-    is_in_git: bool,
+    checkout: Checkout,
+}
+
+/// The clone that a file is in, which decides how much of Git's history is at hand.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Checkout {
+    Complete,
+    /// The file is in a clone that lacks earlier commits.
+    Shallow,
+    /// The file is not in a repository.
+    Missing,
+}
+
+impl Checkout {
+    fn of_repository(repository: Option<&Repository>) -> cli::Result<Self> {
+        let Some(repository) = repository else { return Ok(Self::Missing) };
+        if repository.is_shallow()? { Ok(Self::Shallow) } else { Ok(Self::Complete) }
+    }
 }
 
 impl History {
@@ -37,25 +52,21 @@ impl History {
         let name = image_name(image);
         let log = LogFile::read(file)?.log;
         let in_file = releases::unique_release(file, helm, &Overrides::new(), image)?;
-        let repository = file.path.as_deref().and_then(Repository::containing);
-        let is_shallow = repository.as_ref().map(Repository::is_shallow).transpose()? == Some(true);
 
-        let branch = match &repository {
-            Some(repository) if !is_shallow => Branch::open(repository, file, helm)?,
-            _ => None,
-        };
-        let timeline = if let Some(branch) = branch {
+        let repository = file.path.as_deref().and_then(Repository::containing);
+        let checkout = Checkout::of_repository(repository.as_ref())?;
+
+        let timeline = if checkout == Checkout::Complete
+            && let Some(repository) = &repository
+            && let Some(branch) = Branch::open(repository, file, helm)?
+        {
             branch.timeline(chart, helm, image, &log, in_file.as_ref())?
         } else {
-            let mut ran = deployed::by_log(&log, &name);
-            if let Some(release) = in_file.clone() {
-                deployed::add(&mut ran, Deployment { release, time: None, commit: None });
-            }
-            Timeline::new(&name, &log, ran)
+            timeline_from_log(&log, &name, in_file.as_ref())
         };
 
         let is_logged = !log.events_of_repository(&name).is_empty();
-        Ok(Self { timeline, in_file, is_logged, is_shallow, is_in_git: repository.is_some() })
+        Ok(Self { timeline, in_file, is_logged, checkout })
     }
 
     /// Returns the release of the deployed branch.
@@ -65,7 +76,7 @@ impl History {
 
     /// Fails if Git's history exists, but is not at hand.
     pub(crate) fn refuse_shallow_clone(&self) -> cli::Result<()> {
-        if self.is_shallow {
+        if self.checkout == Checkout::Shallow {
             return Err(Error::invalid("reading the Git history", "the clone is shallow")
                 .hint("use `chart-push --history`, or `git fetch --unshallow`"));
         }
@@ -74,7 +85,7 @@ impl History {
 
     /// Fails unless Git's history was read.
     pub(crate) fn require_complete(&self, file: &EditedFile) -> cli::Result<()> {
-        if !self.is_in_git {
+        if self.checkout == Checkout::Missing {
             let reason = format!("{} is not in a Git repository", file.name);
             return Err(Error::invalid("reading the Git history", reason));
         }
@@ -82,7 +93,7 @@ impl History {
     }
 
     pub(crate) fn warn_if_incomplete(&self) {
-        if self.is_shallow || !self.is_in_git {
+        if self.checkout != Checkout::Complete {
             cli::warn_once(
                 "without Git's history, this follows the release log, which may list releases that never ran here",
                 "use a complete clone",
@@ -93,23 +104,47 @@ impl History {
     /// Returns a record for each release, the running one last.
     pub(crate) fn records(&self, template: &ChartImage) -> Vec<ChartImage> {
         let ran = self.timeline.ran();
-        let withdrawals = self.timeline.withdrawals();
+        let mut records = Vec::new();
 
         // A person may withdraw a release that the environment has never had.
-        let never_ran = withdrawals
-            .iter()
-            .filter(|withdrawal| !ran.iter().any(|deployment| withdrawal.covers(&deployment.release)))
-            .map(|withdrawal| Deployment { release: withdrawal.name.clone(), time: None, commit: None });
+        for withdrawal in self.timeline.withdrawals() {
+            let has_run = ran.iter().any(|deployment| withdrawal.covers(&deployment.release));
+            if !has_run {
+                let never_ran = Deployment { release: withdrawal.name.clone(), time: None, commit: None };
+                records.push(self.record(never_ran, template));
+            }
+        }
 
-        let to_record = |Deployment { release, time, commit }| ChartImage {
-            rolled_back: Some(self.timeline.withdrawal_of(&release).is_some()),
-            tag_rolled_back: Some(withdrawals.iter().any(|withdrawal| withdrawal.covers_tag_of(&release))),
+        for deployment in ran {
+            records.push(self.record(deployment.clone(), template));
+        }
+        records
+    }
+
+    fn record(&self, deployment: Deployment, template: &ChartImage) -> ChartImage {
+        let Deployment { release, time, commit } = deployment;
+        let is_withdrawn = self.timeline.withdrawal_of(&release).is_some();
+        let is_tag_withdrawn =
+            self.timeline.withdrawals().iter().any(|withdrawal| withdrawal.covers_tag_of(&release));
+
+        ChartImage {
+            rolled_back: Some(is_withdrawn),
+            tag_rolled_back: Some(is_tag_withdrawn),
             tag: release.tag,
             digest: release.digest,
             commit,
             released_at: time,
             ..template.clone()
-        };
-        never_ran.chain(ran.iter().cloned()).map(to_record).collect()
+        }
     }
+}
+
+/// Without a deployed branch in Git, the log tells what has run, and the file what runs now.
+fn timeline_from_log(log: &Log, name: &str, in_file: Option<&Release>) -> Timeline {
+    let mut ran = deployed::by_log(log, name);
+    if let Some(release) = in_file {
+        deployed::add(&mut ran, Deployment { release: release.clone(), time: None, commit: None });
+    }
+
+    Timeline::new(name, log, ran)
 }

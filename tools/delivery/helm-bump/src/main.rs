@@ -379,15 +379,16 @@ impl ChartArgs {
 
 impl EditArgs {
     fn value_edits(&self, images: &[Reference]) -> ValueEdits {
-        let assignments =
-            self.sets.iter().map(|set| (set, false)).chain(self.literals.iter().map(|set| (set, true)));
-        let assignments = assignments.map(|((path, text), is_literal)| Assignment {
-            path: path.clone(),
-            new_value: text.clone(),
-            is_literal,
-        });
+        let mut assignments = Vec::new();
+        for (path, text) in &self.sets {
+            assignments.push(Assignment { path: path.clone(), new_value: text.clone(), is_literal: false });
+        }
+        for (path, text) in &self.literals {
+            assignments.push(Assignment { path: path.clone(), new_value: text.clone(), is_literal: true });
+        }
+
         ValueEdits {
-            assignments: assignments.collect(),
+            assignments,
             images: images.to_vec(),
             policies: self.policies.clone(),
             all_occurrences: self.all,
@@ -402,46 +403,12 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
-        Command::Edit { edits, file } => {
-            for file in
-                &edit(edits, &edits.images, vec![EditedFile::read(file)?], &edits.chart.helm(edits.render)?)?
-            {
-                out.write(file.edited_text.as_bytes())?;
-            }
-            Ok(Answer::Yes)
-        }
-        Command::Plan(args) => {
-            let mut change = Change::default();
-            let Some(files) = edit_and_record(args, &mut change)? else { return Ok(Answer::No) };
-            change.report(&files, out)?;
-            Ok(Answer::from(!files.iter().any(EditedFile::is_changed)))
-        }
-        Command::Apply(args) => {
-            let mut change = Change::begin(&args.files)?;
-            let Some(files) = edit_and_record(args, &mut change)? else { return Ok(Answer::No) };
-            change.write(&files, args.edits.bump.is_some(), out)
-        }
-        Command::Get { image, chart, file } => {
-            let versions =
-                releases::in_effect(&EditedFile::read(file)?, &chart.helm(RenderMode::Auto)?, image)?;
-            for version in &versions {
-                out.emit(version)?;
-            }
-            Ok(Answer::Yes)
-        }
+        Command::Edit { edits, file } => print_edited(edits, file, out),
+        Command::Plan(args) => plan_files(args, out),
+        Command::Apply(args) => apply_files(args, out),
+        Command::Get { image, chart, file } => print_versions(image, chart, file, out),
         Command::History { image, chart, file } => {
-            let file = EditedFile::read(&Input::File(file.clone()))?;
-            let helm = chart.helm(RenderMode::Auto)?;
-            let running = releases::running(&file, &helm, image)?;
-            let history = History::read(&file, chart, &helm, image)?;
-            if !history.is_logged {
-                history.require_complete(&file)?;
-            }
-            history.warn_if_incomplete();
-            for release in &history.records(&running) {
-                out.emit(release)?;
-            }
-            Ok(Answer::Yes)
+            print_history(image, chart, &Input::File(file.clone()), out)
         }
         Command::Status(args) => status::run(args, out),
         Command::Release { moving_tag, release } => Environment::open(release)?.release(*moving_tag, out),
@@ -451,12 +418,70 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
+fn print_edited(edits: &EditArgs, input: &Input, out: &mut Out) -> cli::Result {
+    let file = EditedFile::read(input)?;
+    let helm = edits.chart.helm(edits.render)?;
+    let edited_files = edit(edits, &edits.images, vec![file], &helm)?;
+
+    for file in &edited_files {
+        out.write(file.edited_text.as_bytes())?;
+    }
+    Ok(Answer::Yes)
+}
+
+fn plan_files(args: &ApplyArgs, out: &mut Out) -> cli::Result {
+    let mut change = Change::default();
+    let Some(files) = edit_and_record(args, &mut change)? else { return Ok(Answer::No) };
+    change.report(&files, out)?;
+
+    let has_changes = files.iter().any(EditedFile::is_changed);
+    Ok(Answer::from(!has_changes))
+}
+
+fn apply_files(args: &ApplyArgs, out: &mut Out) -> cli::Result {
+    let mut change = Change::begin(&args.files)?;
+    let Some(files) = edit_and_record(args, &mut change)? else { return Ok(Answer::No) };
+    change.write(&files, args.edits.bump.is_some(), out)
+}
+
+fn print_versions(image: &Reference, chart: &ChartArgs, input: &Input, out: &mut Out) -> cli::Result {
+    let file = EditedFile::read(input)?;
+    let helm = chart.helm(RenderMode::Auto)?;
+    let versions = releases::in_effect(&file, &helm, image)?;
+
+    for version in &versions {
+        out.emit(version)?;
+    }
+    Ok(Answer::Yes)
+}
+
+fn print_history(image: &Reference, chart: &ChartArgs, input: &Input, out: &mut Out) -> cli::Result {
+    let file = EditedFile::read(input)?;
+    let helm = chart.helm(RenderMode::Auto)?;
+    let running = releases::running(&file, &helm, image)?;
+    let history = History::read(&file, chart, &helm, image)?;
+
+    // Without the log, only Git knows the earlier releases.
+    if !history.is_logged {
+        history.require_complete(&file)?;
+    }
+    history.warn_if_incomplete();
+
+    for release in &history.records(&running) {
+        out.emit(release)?;
+    }
+    Ok(Answer::Yes)
+}
+
 /// Applies the edits in memory, checks them, and records the new releases. Returns `None` if one is withdrawn.
 fn edit_and_record(args: &ApplyArgs, change: &mut Change) -> cli::Result<Option<Vec<EditedFile>>> {
     let edits = &args.edits;
     let helm = edits.chart.helm(edits.render)?;
-    let files = args.files.iter().map(|path| EditedFile::read(&Input::File(path.clone())));
-    let files = files.collect::<cli::Result<Vec<_>>>()?;
+
+    let mut files = Vec::new();
+    for path in &args.files {
+        files.push(EditedFile::read(&Input::File(path.clone()))?);
+    }
 
     let mut images = edits.images.clone();
     if !args.skip_signature {
@@ -469,10 +494,9 @@ fn edit_and_record(args: &ApplyArgs, change: &mut Change) -> cli::Result<Option<
     for image in &images {
         environments::check_others(&files, &helm, image)?;
     }
-    if !deploy::record_edits(change, &files, &edits.chart, &helm, &images)? {
-        return Ok(None);
-    }
-    Ok(Some(files))
+
+    let is_allowed = deploy::record_edits(change, &files, &edits.chart, &helm, &images)?;
+    if is_allowed { Ok(Some(files)) } else { Ok(None) }
 }
 
 /// Applies the edits in memory.
@@ -487,6 +511,7 @@ fn edit(
         return Err(cli::Error::invalid("reading arguments", "no edit given")
             .hint("use --set, --image, --policy, --app-version or --bump"));
     }
+
     let chart_edits = ChartEdits { app_version: edits.app_version.as_deref(), bump: edits.bump };
     plan::edit_files(&mut files, &edits.value_edits(images), chart_edits, helm)?;
     Ok(files)
