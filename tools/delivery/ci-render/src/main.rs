@@ -126,12 +126,14 @@ mod pattern;
 mod pipeline;
 mod script;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Error, Input, Out};
 use files::Attributes;
+
+use crate::pipeline::{Pipeline, Stage};
 
 #[derive(Parser)]
 struct Args {
@@ -166,59 +168,11 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let pipeline = args.document.parse_document(document::parse)?;
-    let (rendered_text, warnings) = match args.target {
-        Target::Jenkins => (Ok(jenkins::render(&pipeline)), jenkins::warnings(&pipeline)),
-        Target::Gitlab => (gitlab::render(&pipeline), gitlab::warnings(&pipeline)),
-    };
-    let rendered_text = rendered_text
-        .map_err(|reason| Error::invalid("rendering for GitLab", reason).hint("rename one of them"))?;
-    warnings.iter().for_each(cli::warn);
-
-    for stage in pipeline.stages() {
-        let is_debugged = pipeline
-            .variables_of(stage)
-            .iter()
-            .any(|(name, value)| name == "CI_DEBUG_TRACE" && value == "true");
-        if is_debugged || stage.script.has_trace && !stage.secrets.is_empty() {
-            cli::warn(format!("stage {}: the shell's trace writes secrets to the log", stage.name));
-        }
-        for warning in &stage.script.warnings {
-            cli::warn(format!("stage {}: {warning}", stage.name));
-        }
-
-        let mut words = stage.script.commands.iter().flat_map(|command| command.split_whitespace());
-        if words.any(|word| word.trim_end_matches("=true") == "-Dmaven.test.failure.ignore") {
-            cli::warn_with_hint(
-                format!(
-                    "stage {}: with maven.test.failure.ignore, older Surefire and Failsafe let a crashed test run pass",
-                    stage.name
-                ),
-                "remove the option",
-            );
-        }
-
-        for path in stage.artifacts.iter().chain(&stage.junit).filter(|path| path.contains(['[', '{'])) {
-            cli::warn(format!("stage {}: {path}: only GitLab reads brackets as a pattern", stage.name));
-        }
-    }
+    let rendered_text = render(&pipeline, args.target)?;
+    warn_about_pipeline(&pipeline, args.target);
 
     if let Some(path) = &args.check {
-        // Ignore line endings and a byte order mark, which an editor may have changed.
-        let existing_text = Input::File(path.clone()).read_text(MAX_FILE_BYTES)?.replace("\r\n", "\n");
-        if existing_text == rendered_text {
-            return Ok(Answer::Yes);
-        }
-
-        out.emit(&file_transaction::text_change(
-            &path.display().to_string(),
-            &existing_text,
-            &rendered_text,
-        ))?;
-        cli::warn_with_hint(
-            format!("{} differs: the document or the release of ci-render has changed", path.display()),
-            format!("render it again with --out {}, and commit it", path.display()),
-        );
-        return Ok(Answer::No);
+        return check_file(path, &rendered_text, out);
     }
 
     match &args.out {
@@ -229,4 +183,76 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         None => out.write(rendered_text.as_bytes())?,
     }
     Ok(Answer::Yes)
+}
+
+fn render(pipeline: &Pipeline, target: Target) -> cli::Result<String> {
+    match target {
+        Target::Jenkins => Ok(jenkins::render(pipeline)),
+        Target::Gitlab => gitlab::render(pipeline)
+            .map_err(|reason| Error::invalid("rendering for GitLab", reason).hint("rename one of them")),
+    }
+}
+
+fn warn_about_pipeline(pipeline: &Pipeline, target: Target) {
+    let target_warnings = match target {
+        Target::Jenkins => jenkins::warnings(pipeline),
+        Target::Gitlab => gitlab::warnings(pipeline),
+    };
+    target_warnings.iter().for_each(cli::warn);
+
+    for stage in pipeline.stages() {
+        warn_about_stage(pipeline, stage);
+    }
+}
+
+/// Prints the warnings that hold for both targets.
+fn warn_about_stage(pipeline: &Pipeline, stage: &Stage) {
+    let name = &stage.name;
+    if traces_secrets(pipeline, stage) {
+        cli::warn(format!("stage {name}: the shell's trace writes secrets to the log"));
+    }
+    for warning in &stage.script.warnings {
+        cli::warn(format!("stage {name}: {warning}"));
+    }
+
+    if ignores_maven_test_failures(stage) {
+        let reason =
+            "with maven.test.failure.ignore, older Surefire and Failsafe let a crashed test run pass";
+        cli::warn_with_hint(format!("stage {name}: {reason}"), "remove the option");
+    }
+
+    for path in stage.artifacts.iter().chain(&stage.junit) {
+        if path.contains(['[', '{']) {
+            cli::warn(format!("stage {name}: {path}: only GitLab reads brackets as a pattern"));
+        }
+    }
+}
+
+/// GitLab's debug trace prints all variables, whereas `set -x` prints only those that the stage uses.
+fn traces_secrets(pipeline: &Pipeline, stage: &Stage) -> bool {
+    let variables = pipeline.variables_of(stage);
+    let is_debugged = variables.iter().any(|(name, value)| name == "CI_DEBUG_TRACE" && value == "true");
+    is_debugged || (stage.script.has_trace && !stage.secrets.is_empty())
+}
+
+fn ignores_maven_test_failures(stage: &Stage) -> bool {
+    let mut words = stage.script.commands.iter().flat_map(|command| command.split_whitespace());
+    words.any(|word| word.trim_end_matches("=true") == "-Dmaven.test.failure.ignore")
+}
+
+/// Compares the file of `--check` with the rendered text, and prints the difference.
+fn check_file(path: &Path, rendered_text: &str, out: &mut Out) -> cli::Result {
+    // Ignore line endings and a byte order mark, which an editor may have changed.
+    let existing_text = Input::File(path.to_owned()).read_text(MAX_FILE_BYTES)?.replace("\r\n", "\n");
+    if existing_text == rendered_text {
+        return Ok(Answer::Yes);
+    }
+
+    let name = path.display().to_string();
+    out.emit(&file_transaction::text_change(&name, &existing_text, rendered_text))?;
+    cli::warn_with_hint(
+        format!("{name} differs: the document or the release of ci-render has changed"),
+        format!("render it again with --out {name}, and commit it"),
+    );
+    Ok(Answer::No)
 }
