@@ -95,18 +95,24 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    args.junit.report("sonar-gate", |cases| {
-        let run_context = RunContext::with_timeout(*args.timeout)?;
-        let gate = fetch_gate(args, &args.server.client(&run_context)?, &run_context).map_err(add_hint)?;
-        cases.extend(gate.conditions.iter().map(test_case));
-        out.emit(&gate)?;
-        if gate.status == "none" && args.if_no_gate == Verdict::Fail {
-            let project = gate.project.as_deref().unwrap_or("the project");
-            let reason = "nothing was analysed yet, or all conditions are about new code and there is no earlier analysis";
-            cli::warn_with_hint(format!("{project} has no gate: {reason}"), "--if-no-gate pass lets it pass");
-        }
-        Ok(Answer::from(passes(&gate.status, args.if_no_gate)))
-    })
+    args.junit.report("sonar-gate", |cases| check_gate(args, cases, out))
+}
+
+fn check_gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
+    let run_context = RunContext::with_timeout(*args.timeout)?;
+    let client = args.server.client(&run_context)?;
+    let gate = fetch_gate(args, &client, &run_context).map_err(add_hint)?;
+
+    cases.extend(gate.conditions.iter().map(test_case));
+    out.emit(&gate)?;
+
+    if gate.status == "none" && args.if_no_gate == Verdict::Fail {
+        let project = gate.project.as_deref().unwrap_or("the project");
+        let reason =
+            "nothing was analysed yet, or all conditions are about new code and there is no earlier analysis";
+        cli::warn_with_hint(format!("{project} has no gate: {reason}"), "--if-no-gate pass lets it pass");
+    }
+    Ok(Answer::from(passes(&gate.status, args.if_no_gate)))
 }
 
 /// Adds a hint to errors that are specific to `SonarQube`.
@@ -123,42 +129,64 @@ fn add_hint(error: Error) -> Error {
 
 /// Whether a gate status passes. The `warn` status of older servers does.
 fn passes(status: &str, if_no_gate: Verdict) -> bool {
-    matches!(status, "ok" | "warn") || status == "none" && if_no_gate == Verdict::Pass
+    match status {
+        "ok" | "warn" => true,
+        "none" => if_no_gate == Verdict::Pass,
+        _ => false,
+    }
 }
 
 fn fetch_gate(args: &Args, client: &ApiClient, run_context: &RunContext) -> cli::Result<QualityGate> {
-    let Some(file) = &args.report_task else {
-        let project = args.project.as_deref().unwrap_or_default();
-        let mut query_suffix = format!("={}", percent_encode(project, ""));
-        for (name, value) in [("branch", &args.branch), ("pullRequest", &args.pull_request)] {
-            query_suffix.extend(value.iter().map(|value| format!("&{name}={}", percent_encode(value, ""))));
-        }
-        let status: ProjectStatusResponse =
-            client.get(&format!("/api/qualitygates/project_status?projectKey{query_suffix}"))?;
-        let url = client.url_of(&format!("/dashboard?id{query_suffix}"));
-        return Ok(status.project_status.into_record(Some(project.to_owned()), None, url));
-    };
+    let Some(file) = &args.report_task else { return fetch_latest_gate(args, client) };
 
-    let report_task = file.parse_document(|text| ReportTask::parse(text).map_err(|reason| vec![reason]));
-    let report_task = report_task.map_err(|error| match file {
-        Input::File(path) if !path.exists() => error.hint(REPORT_TASK_HINT),
-        _ => error,
-    })?;
+    let report_task = read_report_task(file)?;
     let task = wait_for_task(client, &report_task.task_id, run_context)?;
-    let project = task.component_key.clone().or(report_task.project);
-    let dashboard = || {
-        client
-            .url_of(&format!("/dashboard?id={}", percent_encode(project.as_deref().unwrap_or_default(), "")))
-    };
-    let url = report_task.dashboard_url.unwrap_or_else(dashboard);
+    fetch_gate_of_task(client, report_task, task)
+}
+
+/// Fetches the gate of the latest analysis of `--project`, or of its branch or pull request.
+fn fetch_latest_gate(args: &Args, client: &ApiClient) -> cli::Result<QualityGate> {
+    let project = args.project.as_deref().unwrap_or_default();
+    let key = percent_encode(project, "");
+
+    let mut scope = String::new();
+    if let Some(branch) = &args.branch {
+        scope += &format!("&branch={}", percent_encode(branch, ""));
+    }
+    if let Some(pull_request) = &args.pull_request {
+        scope += &format!("&pullRequest={}", percent_encode(pull_request, ""));
+    }
+
+    let status: ProjectStatusResponse =
+        client.get(&format!("/api/qualitygates/project_status?projectKey={key}{scope}"))?;
+    let url = client.url_of(&format!("/dashboard?id={key}{scope}"));
+    Ok(status.project_status.into_record(Some(project.to_owned()), None, url))
+}
+
+fn read_report_task(file: &Input) -> cli::Result<ReportTask> {
+    let result = file.parse_document(|text| ReportTask::parse(text).map_err(|reason| vec![reason]));
+
+    if let Input::File(path) = file
+        && !path.exists()
+    {
+        return result.map_err(|error| error.hint(REPORT_TASK_HINT));
+    }
+    result
+}
+
+/// Fetches the gate of the analysis that a finished task has made. A failed task is a failed gate.
+fn fetch_gate_of_task(client: &ApiClient, report_task: ReportTask, task: Task) -> cli::Result<QualityGate> {
+    let project = task.component_key.or(report_task.project);
+    let url = report_task.dashboard_url.unwrap_or_else(|| {
+        let key = percent_encode(project.as_deref().unwrap_or_default(), "");
+        client.url_of(&format!("/dashboard?id={key}"))
+    });
 
     if task.status != "SUCCESS" {
+        let name = project.as_deref().unwrap_or("the project");
         let reason = task.error_message.unwrap_or_else(|| "the server gives no reason".to_owned());
-        cli::warn(format!(
-            "analysing {}: {}: {reason}",
-            project.as_deref().unwrap_or("the project"),
-            task.status
-        ));
+        cli::warn(format!("analysing {name}: {}: {reason}", task.status));
+
         let gate = ProjectStatus { status: task.status, conditions: Vec::new() };
         return Ok(QualityGate { why: Some(reason), ..gate.into_record(project, None, url) });
     }
@@ -167,6 +195,7 @@ fn fetch_gate(args: &Args, client: &ApiClient, run_context: &RunContext) -> cli:
         let context = format!("asking for the task {}", report_task.task_id);
         return Err(Error::invalid(context, "it ended without an analysis"));
     };
+
     let path = format!("/api/qualitygates/project_status?analysisId={}", percent_encode(&analysis, ""));
     let status: ProjectStatusResponse = client.get(&path)?;
     Ok(status.project_status.into_record(project, Some(analysis), url))
@@ -185,8 +214,9 @@ fn wait_for_task(client: &ApiClient, id: &str, run_context: &RunContext) -> cli:
         polls += 1;
         let pause = process::backoff_delay(POLL_BACKOFF.0, POLL_BACKOFF.1, polls);
         let remaining_time = run_context.deadline.saturating_duration_since(Instant::now());
+        let is_stopped = run_context.stop.sleep(pause.min(remaining_time));
 
-        if run_context.stop.sleep(pause.min(remaining_time)) || pause >= remaining_time {
+        if is_stopped || pause >= remaining_time {
             let reason = if run_context.stop.is_requested() {
                 run_context.stop.reason().to_owned()
             } else {
@@ -200,18 +230,14 @@ fn wait_for_task(client: &ApiClient, id: &str, run_context: &RunContext) -> cli:
 }
 
 fn test_case(condition: &GateCondition) -> TestCase {
-    let or_unknown = |text: &Option<String>| text.clone().unwrap_or_else(|| "unknown".to_owned());
+    let current = condition.current.as_deref().unwrap_or("unknown");
+    let threshold = condition.threshold.as_deref().unwrap_or("unknown");
     let comparison = match condition.comparator.as_deref() {
         Some("LT") => "less than ",
         Some("GT") => "more than ",
         _ => "not ",
     };
-    let message = format!(
-        "{} is {}, {comparison}{}",
-        condition.metric,
-        or_unknown(&condition.current),
-        or_unknown(&condition.threshold)
-    );
+    let message = format!("{} is {current}, {comparison}{threshold}", condition.metric);
 
     let outcome = match condition.status.as_str() {
         "error" => Outcome::Failed(Cause::new("error", message, "")),
