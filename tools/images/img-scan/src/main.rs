@@ -177,8 +177,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let exceptions = Exceptions::read(&args.vex, args.ignore.as_ref(), now)?;
     let database = open_database(args)?;
     let mut bom = load_packages(args)?;
-    let base_diff_ids =
-        args.base.as_ref().map(|base_diff_ids| base_layers(args, base_diff_ids)).transpose()?;
+    let base_diff_ids = match &args.base {
+        Some(base) => Some(base_layers(args, base)?),
+        None => None,
+    };
     let scanner = scan::Scanner {
         database: &database,
         base_layers: base_diff_ids.as_ref(),
@@ -186,7 +188,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         max_age: *args.max_db_age,
     };
 
-    bom.list.unread.extend(scanner.packages_without_source(&bom).context("reading the database")?);
+    let without_source = scanner.packages_without_source(&bom).context("reading the database")?;
+    bom.list.unread.extend(without_source);
     for note in scanner.packages_without_feed(&bom) {
         cli::warn(format!("{}: {}", note.location, note.why));
         bom.list.harmless.push(note);
@@ -200,63 +203,73 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
     let coverage =
         scanner.coverage(&bom, findings.len() as u64, args.allow_gaps).context("reading the database")?;
-    if let [first, others @ ..] = &coverage.guessed[..] {
-        let others = if others.is_empty() {
-            String::new()
-        } else {
-            format!(" and {} more (see `guessed`)", others.len())
-        };
-        cli::warn_with_hint(
-            format!("{first}{others}: not checked, because no feed knows the guessed Maven coordinates"),
-            "scan the build's own package list with --sbom, such as that of CycloneDX's Maven plugin",
-        );
-    }
+    warn_about_guessed_packages(&coverage);
 
     let scan_result = ScanResult { bom: &bom, findings: &findings, coverage: &coverage, now };
-    match args.format.report(&scan_result) {
-        Some(report) => out.write(report.as_bytes())?,
-        None if args.format == OutputFormat::Text => {
-            for vuln in &findings {
-                out.emit(&Row::from(vuln))?;
-            }
-            for set in &coverage.sets {
-                out.emit(set)?;
-            }
+    print_result(&scan_result, args.format, out)?;
+    exit_status(&coverage, &bom)
+}
+
+fn warn_about_guessed_packages(coverage: &Coverage) {
+    let [first, others @ ..] = &coverage.guessed[..] else { return };
+
+    let others =
+        if others.is_empty() { String::new() } else { format!(" and {} more (see `guessed`)", others.len()) };
+    cli::warn_with_hint(
+        format!("{first}{others}: not checked, because no feed knows the guessed Maven coordinates"),
+        "scan the build's own package list with --sbom, such as that of CycloneDX's Maven plugin",
+    );
+}
+
+/// Prints one document in a report format, two tables, or the records.
+fn print_result(result: &ScanResult, format: OutputFormat, out: &mut Out) -> cli::Result<()> {
+    if let Some(report) = format.report(result) {
+        out.write(report.as_bytes())?;
+    } else if format == OutputFormat::Text {
+        for vuln in result.findings {
+            out.emit(&Row::from(vuln))?;
         }
-        None => {
-            for vuln in &findings {
-                out.emit(vuln)?;
-            }
-            out.emit(&coverage)?;
+        for set in &result.coverage.sets {
+            out.emit(set)?;
         }
+    } else {
+        for vuln in result.findings {
+            out.emit(vuln)?;
+        }
+        out.emit(result.coverage)?;
     }
 
-    exit_status(&coverage, &bom)
+    Ok(())
 }
 
 fn open_database(args: &Args) -> cli::Result<advisories::Database> {
     let path = cli::cache_path(args.db.as_deref(), "BAREPLANE_VULNDB", "vulns.db")?;
     let context = format!("opening {}", path.display());
-    if path.try_exists().is_ok_and(|exists| !exists) {
+
+    // If the path cannot be examined, opening it reports why.
+    let is_missing = matches!(path.try_exists(), Ok(false));
+    if is_missing {
         let output = args.db.as_ref().map_or_default(|path| format!(" -o {}", path.display()));
         let hint = format!(
             "download the public feeds with `vulndb-build --fetch all{output}`, or get your team's database with its --pull"
         );
         return Err(Error::invalid(context, "there is no vulnerability database").hint(hint));
     }
+
     advisories::Database::open(&path).context(context)
 }
 
 /// Reads the packages from `--sbom`, or else from the image.
 fn load_packages(args: &Args) -> cli::Result<Bom> {
     if let Some(sbom_input) = &args.sbom {
-        return sbom::read(sbom_input.read_text(MAX_SBOM_BYTES)?.as_bytes())
-            .context(format!("reading {sbom_input}"));
+        let text = sbom_input.read_text(MAX_SBOM_BYTES)?;
+        return sbom::read(text.as_bytes()).context(format!("reading {sbom_input}"));
     }
-    let location = args.image.as_ref().ok_or_else(|| Error::invalid("reading arguments", "no image"))?;
-    let context = format!("reading {location}");
+
+    let Some(location) = &args.image else { return Err(Error::invalid("reading arguments", "no image")) };
     let image = open_image(args, location)?;
-    image_packages::scan_image(&image, &location.to_string(), args.cache.as_deref()).context(context)
+    image_packages::scan_image(&image, &location.to_string(), args.cache.as_deref())
+        .context(format!("reading {location}"))
 }
 
 /// Opens an image. Registry credentials are loaded only for an image in a registry.
@@ -264,10 +277,13 @@ fn open_image(args: &Args, location: &ImageLocation) -> cli::Result<oci::Image> 
     let context = format!("opening {location}");
     let platform = args.platform.as_ref();
     registry::check_reference(location).context(&context)?;
+
     if registry::parse_reference(location).is_none() {
         return location.open_image(platform).context(context);
     }
-    let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
+
+    let registry_config = args.registries.access()?;
+    let registries = registry::Registries::new(registry_config).context("reading arguments")?;
     registries
         .image(location, platform)
         .map_err(|error| registry_options::registry_error(context, error.code(), error))
@@ -275,53 +291,55 @@ fn open_image(args: &Args, location: &ImageLocation) -> cli::Result<oci::Image> 
 
 /// Returns the diff IDs of the base image's layers.
 fn base_layers(args: &Args, base: &ImageLocation) -> cli::Result<BTreeSet<String>> {
-    Ok(open_image(args, base)?
-        .layers
-        .iter()
-        .filter_map(|layer| Some(layer.diff_id.as_ref()?.to_string()))
-        .collect())
+    let image = open_image(args, base)?;
+    let diff_ids = image.layers.iter().filter_map(|layer| layer.diff_id.as_ref());
+    Ok(diff_ids.map(ToString::to_string).collect())
 }
 
 /// Maps the coverage to the exit status. An incomplete scan is an error.
 fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
+    let Some(code) = coverage.error.as_deref() else { return Ok(Answer::Yes) };
     let context = format!("judging {}", coverage.target);
-    match coverage.error.as_deref() {
-        None => Ok(Answer::Yes),
-        Some("unreadable") => {
-            let unread_messages = coverage
-                .unread
-                .iter()
-                .map(|unread_messages| format!("{}: {}", unread_messages.location, unread_messages.why));
-            Err(Error::invalid_all(context, unread_messages)
-                .hint("repair or remove the named files, or continue with --allow-gaps"))
-        }
-        Some(error) => {
-            let unchecked_sets = coverage.sets.iter().filter(|set| set.data != DataState::Ok);
-            let unchecked_sets: Vec<_> = unchecked_sets.map(|set| describe_gap(set, bom)).collect();
-            if unchecked_sets.is_empty() {
-                return Err(Error::unavailable(context, format!("{error}: no package in it can be checked"))
-                    .hint("some programs do not record their packages; continue with --allow-gaps"));
-            }
 
-            let hint = match error {
-                "stale_data" => {
-                    "rebuild the database (with --as-of for a feed that rarely changes), or raise --max-db-age; releases past their end of life get no new data: use a newer base image"
-                }
-                _ => "add the missing feed with vulndb-build, or continue with --allow-gaps",
-            };
-            Err(Error::unavailable(context, format!("{error}: {}", unchecked_sets.join(", "))).hint(hint))
-        }
+    if code == "unreadable" {
+        let messages = coverage.unread.iter().map(|unread| format!("{}: {}", unread.location, unread.why));
+        return Err(Error::invalid_all(context, messages)
+            .hint("repair or remove the named files, or continue with --allow-gaps"));
     }
+
+    let unchecked_sets = coverage.sets.iter().filter(|set| set.data != DataState::Ok);
+    let gaps: Vec<_> = unchecked_sets.map(|set| describe_gap(set, bom)).collect();
+    if gaps.is_empty() {
+        return Err(Error::unavailable(context, format!("{code}: no package in it can be checked"))
+            .hint("some programs do not record their packages; continue with --allow-gaps"));
+    }
+
+    let hint = if code == "stale_data" {
+        "rebuild the database (with --as-of for a feed that rarely changes), or raise --max-db-age; releases past their end of life get no new data: use a newer base image"
+    } else {
+        "add the missing feed with vulndb-build, or continue with --allow-gaps"
+    };
+    Err(Error::unavailable(context, format!("{code}: {}", gaps.join(", "))).hint(hint))
 }
 
 /// Describes a package set that could not be checked, with the date of its data and, for up to three
 /// packages, their names.
 fn describe_gap(set: &CoveredSet, bom: &Bom) -> String {
-    let day = set.data_from.as_deref().and_then(|from| from.get(..10));
-    let day = day.map_or_default(|day| format!(" (data of {day})"));
+    let mut description = format!("{} {}", set.packages, scan::describe_set(set));
+
     let is_few = set.data == DataState::None && set.packages <= 3 && !set.kind.is_distro();
-    let packages = bom.packages.iter().filter(|package| is_few && package.kind == set.kind);
-    let names: Vec<_> = packages.map(|package| package.name.as_str()).collect();
-    let names = if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) };
-    format!("{} {}{names}{day}", set.packages, scan::describe_set(set))
+    if is_few {
+        let packages = bom.packages.iter().filter(|package| package.kind == set.kind);
+        let names: Vec<_> = packages.map(|package| package.name.as_str()).collect();
+        if !names.is_empty() {
+            description += &format!(" ({})", names.join(", "));
+        }
+    }
+
+    if let Some(timestamp) = &set.data_from
+        && let Some(day) = timestamp.get(.."YYYY-MM-DD".len())
+    {
+        description += &format!(" (data of {day})");
+    }
+    description
 }
