@@ -85,6 +85,8 @@ use delivery_records::{Coverage, DataState, Verdict, Vulnerability};
 use fault::FaultKind;
 use serde::Deserialize;
 
+use crate::policy::Policy;
+
 #[derive(Parser)]
 struct Args {
     /// Policy to check against
@@ -125,16 +127,33 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     }
 
     let now = args.at.map_or_else(SystemTime::now, Into::into);
+    let verdicts = judge_scans(&policy, &args.scan, now)?;
+    add_test_cases(&verdicts, cases);
+
+    for verdict in &verdicts {
+        if out.is_json() {
+            out.emit(verdict)?;
+        } else {
+            out.write(upgrades::render_text(verdict).as_bytes())?;
+        }
+    }
+
+    warn_about_tolerated_gaps(&verdicts);
+    exit_status(&verdicts)
+}
+
+/// Returns a verdict for each image in the input. The scan of an image is its findings, and then its coverage.
+fn judge_scans(policy: &Policy, input: &Input, now: SystemTime) -> cli::Result<Vec<Verdict>> {
     let mut verdicts = Vec::new();
     let mut findings = Vec::new();
     let mut is_truncated = false;
-    for record in args.scan.records::<Record>()? {
+    for record in input.records::<Record>()? {
         match record {
             Ok(Record::Finding(vuln)) => findings.push(*vuln),
             Ok(Record::Coverage(coverage)) => {
-                verdicts.push(evaluate::verdict(&policy, &findings, Some(&coverage), now));
-                warn_about_exploited_list(&policy, &coverage, &findings);
-                warn_about_unknown_base(&policy, &coverage, &findings);
+                verdicts.push(evaluate::verdict(policy, &findings, Some(&coverage), now));
+                warn_about_exploited_list(policy, &coverage, &findings);
+                warn_about_unknown_base(policy, &coverage, &findings);
                 findings.clear();
             }
             // The findings read so far may be enough to fail the image.
@@ -147,27 +166,28 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         }
     }
 
+    // The last scan lacks its coverage, or there is none at all.
     if is_truncated || !findings.is_empty() || verdicts.is_empty() {
-        verdicts.push(evaluate::verdict(&policy, &findings, None, now));
+        verdicts.push(evaluate::verdict(policy, &findings, None, now));
     }
 
-    let refused = verdicts.iter().filter(|verdict| verdict.pass == Some(false));
-    let reasons: Vec<_> =
-        refused.flat_map(|verdict| upgrades::summary(verdict, MAX_LOGGED_UPGRADES)).collect();
-    cases.extend(ci_options::gate::failed_verdict("scan-gate", &reasons));
-    cases.extend(verdicts.iter().flat_map(cases::from_verdict));
-
-    for verdict in &verdicts {
-        if out.is_json() {
-            out.emit(verdict)?;
-        } else {
-            out.write(upgrades::render_text(verdict).as_bytes())?;
-        }
-    }
-    exit_status(&verdicts)
+    Ok(verdicts)
 }
 
-fn warn_about_unknown_base(policy: &policy::Policy, coverage: &Coverage, findings: &[Vulnerability]) {
+/// Adds the summary of the refused images, and then the test cases of each verdict.
+fn add_test_cases(verdicts: &[Verdict], cases: &mut Vec<TestCase>) {
+    let mut reasons = Vec::new();
+    for verdict in verdicts {
+        if verdict.pass == Some(false) {
+            reasons.extend(upgrades::summary(verdict, MAX_LOGGED_UPGRADES));
+        }
+    }
+
+    cases.extend(ci_options::gate::failed_verdict("scan-gate", &reasons));
+    cases.extend(verdicts.iter().flat_map(cases::from_verdict));
+}
+
+fn warn_about_unknown_base(policy: &Policy, coverage: &Coverage, findings: &[Vulnerability]) {
     let is_unmarked = !findings.is_empty() && findings.iter().all(|finding| finding.in_base.is_none());
     if policy.base_rules != policy.app_rules && is_unmarked {
         cli::warn_with_hint(
@@ -177,7 +197,7 @@ fn warn_about_unknown_base(policy: &policy::Policy, coverage: &Coverage, finding
     }
 }
 
-fn warn_about_exploited_list(policy: &policy::Policy, coverage: &Coverage, findings: &[Vulnerability]) {
+fn warn_about_exploited_list(policy: &Policy, coverage: &Coverage, findings: &[Vulnerability]) {
     if let Some(gap) = evaluate::exploited_list_gap(policy, coverage, findings) {
         let state = if gap == DataState::None { "missing" } else { "too old, or has no date" };
         cli::warn_with_hint(
@@ -187,13 +207,20 @@ fn warn_about_exploited_list(policy: &policy::Policy, coverage: &Coverage, findi
     }
 }
 
-/// Maps the verdicts to the exit status. A failed image takes precedence over an undecided one.
-fn exit_status(verdicts: &[Verdict]) -> cli::Result {
-    for verdict in verdicts.iter().filter(|verdict| verdict.pass.is_some()) {
-        if let (Some(target), Some(error)) = (&verdict.target, &verdict.error) {
+/// Warns of each image that has passed or failed although its scan is incomplete.
+fn warn_about_tolerated_gaps(verdicts: &[Verdict]) {
+    for verdict in verdicts {
+        if verdict.pass.is_some()
+            && let Some(target) = &verdict.target
+            && let Some(error) = &verdict.error
+        {
             cli::warn(format!("{target}: not everything in it was judged: {error}"));
         }
     }
+}
+
+/// Maps the verdicts to the exit status. A failed image takes precedence over an undecided one.
+fn exit_status(verdicts: &[Verdict]) -> cli::Result {
     if verdicts.iter().any(|verdict| verdict.pass == Some(false)) {
         return Ok(Answer::No);
     }
@@ -201,9 +228,14 @@ fn exit_status(verdicts: &[Verdict]) -> cli::Result {
     let Some(undecided_verdict) = verdicts.iter().find(|verdict| verdict.pass.is_none()) else {
         return Ok(Answer::Yes);
     };
+
     let target = undecided_verdict.target.as_deref().unwrap_or("a scan");
     let reason = undecided_verdict.error.as_deref().unwrap_or("unknown");
-    let hint = match reason {
+    Err(Error::unavailable(format!("judging {target}"), reason).hint(incomplete_scan_hint(reason)))
+}
+
+fn incomplete_scan_hint(code: &str) -> &'static str {
+    match code {
         "truncated" => "the scan stopped early: its own status is ${PIPESTATUS[0]} in bash",
         "no_data" => "give img-scan a database with the data that these packages and the policy need",
         "unreadable" => "the scan lists files that it could not read: repair them, or scan with --allow-gaps",
@@ -211,6 +243,5 @@ fn exit_status(verdicts: &[Verdict]) -> cli::Result {
             "rebuild the database, or raise --max-db-age; releases past their end of life get no new data: use a newer base image"
         }
         _ => "run the scan again",
-    };
-    Err(Error::unavailable(format!("judging {target}"), reason).hint(hint))
+    }
 }
