@@ -8,30 +8,38 @@ use crate::choice::{SelectError, TagSelector};
 
 type Result<T, E = SelectError> = std::result::Result<T, E>;
 
+/// What the registry has under a tag.
+pub(crate) enum Resolution {
+    Found(Digest),
+    /// The tag is skipped, with this code.
+    Missing(&'static str),
+}
+
 impl TagSelector<'_> {
     /// Returns the digest of a tag if its image may run, and otherwise counts the tag as skipped. Candidates must come
     /// with the best first.
     pub(crate) fn usable_digest(&mut self, repository: &Repository, tag: &str) -> Result<Option<String>> {
         let code = match self.resolve(repository, tag)? {
-            Ok(digest) => match self.objection(repository, tag, &digest)? {
+            Resolution::Found(digest) => match self.objection(repository, tag, &digest)? {
                 Some(code) => code,
                 None => return Ok(Some(digest.to_string())),
             },
-            Err(code) => code,
+            Resolution::Missing(code) => code,
         };
         self.skip(code);
         Ok(None)
     }
 
-    /// Returns the digest of a tag, or the code of the reason to skip it.
-    pub(crate) fn resolve(&self, repository: &Repository, tag: &str) -> Result<Result<Digest, &'static str>> {
+    pub(crate) fn resolve(&self, repository: &Repository, tag: &str) -> Result<Resolution> {
         match repository.digest(tag) {
+            Ok(Some(digest)) => Ok(Resolution::Found(digest)),
+            // Registries also list tags whose image is gone.
+            Ok(None) => Ok(Resolution::Missing("gone")),
             Err(error) if error.is_withheld() => {
                 cli::warn(format!("{}:{tag}: a policy of the registry withholds it", self.choice.image));
-                Ok(Err("withheld"))
+                Ok(Resolution::Missing("withheld"))
             }
-            // Registries also list tags whose image is gone.
-            digest => Ok(digest?.ok_or("gone")),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -70,7 +78,12 @@ impl TagSelector<'_> {
         // A pinned digest tells that the running tag now names another image.
         let has_moved =
             options.key.is_some() && self.image.digest.as_ref().is_some_and(|pinned| pinned != digest);
-        Ok(((!is_running || has_moved) && self.is_too_new(repository, tag, digest)?).then_some("too_new"))
+        if is_running && !has_moved {
+            return Ok(None);
+        }
+
+        let is_too_new = self.is_too_new(repository, tag, digest)?;
+        if is_too_new { Ok(Some("too_new")) } else { Ok(None) }
     }
 
     fn is_too_new(&mut self, repository: &Repository, tag: &str, digest: &Digest) -> Result<bool> {

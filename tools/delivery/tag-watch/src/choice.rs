@@ -9,6 +9,7 @@ use image_signatures::TrustedKeys;
 use oci::{Platform, Reference};
 use registry::{Permission, Registries, Repository};
 
+use crate::admission::Resolution;
 use crate::inspect::fetch_image_info;
 use crate::rules::{Candidate, Rank, Rules, Strategy, misordered_prerelease};
 use crate::series::Series;
@@ -81,14 +82,34 @@ pub(crate) struct TagSelector<'a> {
     pub(crate) image: &'a Reference,
     pub(crate) choice: &'a mut TagChoice,
     /// The state to save for the next run.
-    pub(crate) state: &'a mut ImageState,
+    state: &'a mut ImageState,
     /// The image metadata that earlier runs have cached.
-    pub(crate) previous_info: BTreeMap<String, ImageInfo>,
+    previous_info: BTreeMap<String, ImageInfo>,
     /// The rolled-back releases among the candidates that were tried.
     pub(crate) rolled_back: Vec<ImageInfo>,
 }
 
-impl TagSelector<'_> {
+/// What the registry tells about the creation time of a tag's image.
+enum CreationTime {
+    Known(Rank),
+    /// The registry does not serve the image. The tag is skipped, with this code.
+    Missing(&'static str),
+    /// The image has no date, or is for another platform. The tag is skipped, with this code.
+    Unusable(&'static str),
+}
+
+impl<'a> TagSelector<'a> {
+    /// Takes the cached metadata out of the state, so that only that which this run uses is saved again.
+    pub(crate) fn new(
+        options: &'a SelectOptions<'a>,
+        image: &'a Reference,
+        choice: &'a mut TagChoice,
+        state: &'a mut ImageState,
+    ) -> Self {
+        let previous_info = std::mem::take(&mut state.inspected);
+        Self { options, image, choice, state, previous_info, rolled_back: Vec::new() }
+    }
+
     /// Selects the tag that should run, and stores it in the state.
     pub(crate) fn run(mut self) -> Result<(), SelectError> {
         let select_result = self.select();
@@ -113,9 +134,8 @@ impl TagSelector<'_> {
     fn resolve_watched_tag(&mut self, repository: &Repository) -> Result<(), SelectError> {
         let tag = self.image.tag.clone().unwrap_or_else(|| "latest".to_owned());
         self.choice.candidates = 1;
-        let Some(digest) = self.usable_digest(repository, &tag)? else {
-            return if self.is_waiting() { Ok(()) } else { Err(self.no_match_error()) };
-        };
+        let Some(digest) = self.usable_digest(repository, &tag)? else { return self.keep_running_version() };
+
         self.choice.changed = self.choice.current.as_ref() != Some(&digest);
         self.choice.selected = Some(tag);
         self.choice.digest = Some(digest);
@@ -124,106 +144,166 @@ impl TagSelector<'_> {
 
     fn select_best_tag(&mut self, repository: &Repository) -> Result<(), SelectError> {
         let Some(tags) = repository.tags()? else {
-            let code = "not_found";
-            let hint = "some registries answer this without permission: try --login";
-            return Err(SelectError::NoTag { code, reason: "there is no such repository".into(), hint });
+            return Err(SelectError::NoTag {
+                code: "not_found",
+                reason: "there is no such repository".into(),
+                hint: "some registries answer this without permission: try --login",
+            });
         };
 
-        let current_tag = self.choice.current.clone();
+        let rules = self.options.rules;
         let series = self.running_series(&tags)?;
-        let outsider =
-            series.as_ref().and_then(|series| self.options.rules.best_of_other_length(&tags, series));
+        let outsider = series.as_ref().and_then(|series| rules.best_of_other_length(&tags, series));
+
         let mut candidates = self.candidates(tags, series.as_ref());
-        let running_rank = if self.options.rules.strategy == Strategy::Newest {
+        let running_rank = if rules.strategy == Strategy::Newest {
             candidates = self.with_creation_times(repository, candidates)?;
             self.running_creation_time(repository)?
         } else {
-            current_tag.as_deref().and_then(|tag| self.options.rules.rank_current(tag))
+            self.choice.current.as_deref().and_then(|tag| rules.rank_current(tag))
         };
 
         // The best candidate is usually accepted, so a heap avoids sorting the others.
         let mut candidates = BinaryHeap::from(candidates);
-        for inspected_count in 0.. {
-            let Some(best_candidate) = candidates.pop() else { break };
-            let is_older =
-                running_rank.as_ref().is_some_and(|running_rank| *running_rank > best_candidate.rank);
+        let Some((best, digest)) =
+            self.pop_best_usable(repository, &mut candidates, running_rank.as_ref())?
+        else {
+            return self.keep_running_version();
+        };
+
+        self.warn_about_misordered_prerelease(&best, candidates.as_slice());
+        if let Some(runner_up) = candidates.peek() {
+            self.warn_about_same_time(repository, &best, &digest, runner_up)?;
+        }
+        if running_rank.is_none() {
+            self.warn_about_incomparable_tag(&best);
+        }
+        if let Some((rank, tag)) = &outsider
+            && *rank > best.rank
+        {
+            self.warn_about_other_series(repository, &best, &digest, tag);
+        }
+
+        self.choice.changed = self.choice.current.as_ref() != Some(&best.tag);
+        self.choice.selected = Some(best.tag);
+        self.choice.digest = Some(digest);
+        Ok(())
+    }
+
+    /// Takes candidates, the best first, until the image of one may run. Returns that one with its digest.
+    fn pop_best_usable(
+        &mut self,
+        repository: &Repository,
+        candidates: &mut BinaryHeap<Candidate>,
+        running_rank: Option<&Rank>,
+    ) -> Result<Option<(Candidate, String)>, SelectError> {
+        let inspects_images = self.options.platform.is_some() || self.options.min_age.is_some();
+
+        let mut tried_count = 0;
+        while let Some(candidate) = candidates.pop() {
+            let is_older = running_rank.is_some_and(|running_rank| *running_rank > candidate.rank);
             if is_older && self.is_waiting() {
-                break;
+                return Ok(None);
             }
-
             if is_older && !self.options.allow_downgrade {
-                let running_tag = current_tag.unwrap_or_default();
-                let best_tag = best_candidate.tag;
-                let reason = format!("{running_tag} is running, and the best match is older: {best_tag}");
-                return Err(SelectError::NoTag {
-                    code: "older",
-                    reason,
-                    hint: "accept it with --allow-downgrade",
-                });
+                return Err(self.downgrade_error(&candidate.tag));
             }
 
-            let inspects = self.options.platform.is_some() || self.options.min_age.is_some();
-            if inspects && inspected_count == self.options.max_inspect {
+            if inspects_images && tried_count == self.options.max_inspect {
                 let need = if self.options.min_age.is_some() { "usable yet" } else { "for the platform" };
-                return Err(self.too_many_error(&format!("none of the best {inspected_count} is {need}")));
+                return Err(self.too_many_error(&format!("none of the best {tried_count} is {need}")));
             }
 
-            let Some(digest) = self.usable_digest(repository, &best_candidate.tag)? else { continue };
-            if let Some(later_tag) = misordered_prerelease(&best_candidate.rank, candidates.as_slice()) {
-                let message = format!(
-                    "{}: SemVer considers {} newer than {later_tag}",
-                    self.choice.image, best_candidate.tag
-                );
-                cli::warn_with_hint(message, "numbers only count between dots: rc.10");
+            if let Some(digest) = self.usable_digest(repository, &candidate.tag)? {
+                return Ok(Some((candidate, digest)));
             }
+            tried_count += 1;
+        }
 
-            if let (Rank::CreatedAt(..), Some(next)) = (&best_candidate.rank, candidates.peek())
-                && next.rank == best_candidate.rank
-                && repository.digest(&next.tag)?.is_some_and(|other| other.as_str() != digest)
-            {
-                let tied_tags = format!("{} and {}", best_candidate.tag, next.tag);
-                let message = format!("{}: {tied_tags} have the same creation time", self.choice.image);
-                cli::warn_with_hint(
-                    message,
-                    "reproducible builds have fixed times: use --strategy semver or numeric",
-                );
-            }
+        Ok(None)
+    }
 
-            self.choice.changed = current_tag.as_ref() != Some(&best_candidate.tag);
-            let is_incomparable = |current_tag: &&String| {
-                running_rank.is_none() && current_tag.contains(|c: char| c.is_ascii_digit())
-            };
-            let compares_versions =
-                matches!(self.options.rules.strategy, Strategy::Semver | Strategy::Numeric);
-            if let Some(current_tag) = current_tag
-                .as_ref()
-                .filter(|_| compares_versions && self.choice.changed)
-                .filter(is_incomparable)
-            {
-                let message = format!(
-                    "{}: {current_tag} cannot be compared: {} may be older",
-                    self.choice.image, best_candidate.tag
-                );
-                cli::warn_with_hint(message, "select the part to compare with --extract");
-            }
+    /// Ends a selection without a usable tag. That is an error unless the running version waits for a successor.
+    fn keep_running_version(&self) -> Result<(), SelectError> {
+        if self.is_waiting() { Ok(()) } else { Err(self.no_match_error()) }
+    }
 
-            // A tag such as 1.4 usually is another name of the newest 1.4.x.
-            if let Some((_, tag)) = outsider.as_ref().filter(|(rank, _)| *rank > best_candidate.rank)
-                && repository.digest(tag).ok().flatten().is_some_and(|other| other.as_str() != digest)
-            {
-                let image = &self.choice.image;
-                let selected_tag = &best_candidate.tag;
-                let message =
-                    format!("{image}: {tag} is newer than {selected_tag}, but has another count of numbers");
-                cli::warn_with_hint(message, "to follow such tags, use --any-series");
-            }
+    fn downgrade_error(&self, best_tag: &str) -> SelectError {
+        let running_tag = self.choice.current.as_deref().unwrap_or_default();
+        SelectError::NoTag {
+            code: "older",
+            reason: format!("{running_tag} is running, and the best match is older: {best_tag}"),
+            hint: "accept it with --allow-downgrade",
+        }
+    }
 
-            self.choice.selected = Some(best_candidate.tag);
-            self.choice.digest = Some(digest);
+    fn warn_about_misordered_prerelease(&self, best: &Candidate, others: &[Candidate]) {
+        if let Some(later_tag) = misordered_prerelease(&best.rank, others) {
+            let message =
+                format!("{}: SemVer considers {} newer than {later_tag}", self.choice.image, best.tag);
+            cli::warn_with_hint(message, "numbers only count between dots: rc.10");
+        }
+    }
+
+    /// Warns if the creation time does not decide between two different images.
+    fn warn_about_same_time(
+        &self,
+        repository: &Repository,
+        best: &Candidate,
+        digest: &str,
+        runner_up: &Candidate,
+    ) -> Result<(), SelectError> {
+        let is_tied = matches!(best.rank, Rank::CreatedAt(..)) && runner_up.rank == best.rank;
+        if !is_tied {
             return Ok(());
         }
 
-        if self.is_waiting() { Ok(()) } else { Err(self.no_match_error()) }
+        let other_digest = repository.digest(&runner_up.tag)?;
+        if other_digest.is_some_and(|other| other.as_str() != digest) {
+            let image = &self.choice.image;
+            let message = format!("{image}: {} and {} have the same creation time", best.tag, runner_up.tag);
+            cli::warn_with_hint(
+                message,
+                "reproducible builds have fixed times: use --strategy semver or numeric",
+            );
+        }
+        Ok(())
+    }
+
+    /// Warns that a running tag without a rank is replaced, if it looks like a version.
+    fn warn_about_incomparable_tag(&self, best: &Candidate) {
+        if let Some(running_tag) = &self.choice.current
+            && *running_tag != best.tag
+            && has_digit(running_tag)
+            && self.compares_versions()
+        {
+            let image = &self.choice.image;
+            let message = format!("{image}: {running_tag} cannot be compared: {} may be older", best.tag);
+            cli::warn_with_hint(message, "select the part to compare with --extract");
+        }
+    }
+
+    /// Warns of a newer tag with another count of numbers, unless it names the selected image. A tag such as 1.4
+    /// usually is another name of the newest 1.4.x.
+    fn warn_about_other_series(
+        &self,
+        repository: &Repository,
+        best: &Candidate,
+        digest: &str,
+        newer_tag: &str,
+    ) {
+        let Ok(Some(other_digest)) = repository.digest(newer_tag) else { return };
+
+        if other_digest.as_str() != digest {
+            let image = &self.choice.image;
+            let message =
+                format!("{image}: {newer_tag} is newer than {}, but has another count of numbers", best.tag);
+            cli::warn_with_hint(message, "to follow such tags, use --any-series");
+        }
+    }
+
+    fn compares_versions(&self) -> bool {
+        matches!(self.options.rules.strategy, Strategy::Semver | Strategy::Numeric)
     }
 
     /// Returns the time that a candidate must not be older than. Fails if the running image is gone and its time is
@@ -233,19 +313,20 @@ impl TagSelector<'_> {
         let pinned_digest = self.image.digest.as_ref().map(ToString::to_string);
         for version in pinned_digest.iter().chain([&tag]) {
             match self.creation_time(repository, version)? {
-                Ok(rank) => return Ok(Some(rank)),
-                Err("gone" | "withheld") => {}
-                Err(_) => return Ok(None),
+                CreationTime::Known(rank) => return Ok(Some(rank)),
+                CreationTime::Missing(_) => {}
+                CreationTime::Unusable(_) => return Ok(None),
             }
         }
 
         // A tag that the rules would never select, or a word such as `unreleased`, holds the place of the first release.
         let rules = self.options.rules;
-        let is_word = rules.allow.is_empty() && !tag.contains(|c: char| c.is_ascii_digit());
+        let is_word = rules.allow.is_empty() && !has_digit(&tag);
         let is_placeholder = pinned_digest.is_none() && (is_word || rules.rank(&tag, None).is_err());
         if is_placeholder || self.options.allow_downgrade {
             return Ok(None);
         }
+
         if let Some(time) = self.options.running_since {
             cli::warn(format!("{}:{tag} is running, but the registry no longer has it", self.choice.image));
             return Ok(Some(Rank::CreatedAt(time, None)));
@@ -273,19 +354,17 @@ impl TagSelector<'_> {
         if self.options.any_series {
             return Ok(None);
         }
+        let Some(tag) = self.choice.current.as_deref() else { return Ok(None) };
 
-        let Some(tag) = self.choice.current.as_deref() else {
-            return Ok(None);
-        };
         let series = rules.series(tag);
         let has_filter = rules.extract.is_some() || !rules.allow.is_empty();
-        if series.is_some() || has_filter || !matches!(rules.strategy, Strategy::Semver | Strategy::Numeric) {
+        if series.is_some() || has_filter || !self.compares_versions() {
             return Ok(series);
         }
 
         let series =
             if rules.strategy == Strategy::Semver { Series::of_floating_tag(tag, tags) } else { None };
-        if series.is_none() && tag.contains(|c: char| c.is_ascii_digit()) {
+        if series.is_none() && has_digit(tag) {
             return Err(SelectError::NoTag {
                 code: "no_series",
                 reason: format!("{tag} is running, and cannot be compared with other tags"),
@@ -296,12 +375,12 @@ impl TagSelector<'_> {
     }
 
     fn no_match_error(&self) -> SelectError {
-        let skip_summary = self.choice.skipped.iter().map(|(code, count)| format!("{count} {code}"));
-        let skip_summary = skip_summary.collect::<Vec<_>>().join(", ");
-        let reason = if skip_summary.is_empty() {
+        let counts: Vec<_> =
+            self.choice.skipped.iter().map(|(code, count)| format!("{count} {code}")).collect();
+        let reason = if counts.is_empty() {
             "it has no tags".into()
         } else {
-            format!("no tag matches: {skip_summary}")
+            format!("no tag matches: {}", counts.join(", "))
         };
 
         let has_skipped = |code: &str| self.choice.skipped.contains_key(code);
@@ -339,6 +418,7 @@ impl TagSelector<'_> {
         }
 
         self.choice.candidates = candidates.len() as u64;
+
         // Beside versions with dots, a single number is a build, or an alias of one of them.
         if candidates.iter().any(|candidate| candidate.precision > 1) {
             for _ in candidates.extract_if(.., |candidate| candidate.precision == 1) {
@@ -367,8 +447,8 @@ impl TagSelector<'_> {
         let mut dated_candidates = Vec::new();
         for candidate in candidates {
             match self.creation_time(repository, &candidate.tag)? {
-                Ok(rank) => dated_candidates.push(Candidate { rank, ..candidate }),
-                Err(code) => self.skip(code),
+                CreationTime::Known(rank) => dated_candidates.push(Candidate { rank, ..candidate }),
+                CreationTime::Missing(code) | CreationTime::Unusable(code) => self.skip(code),
             }
         }
         Ok(dated_candidates)
@@ -380,21 +460,20 @@ impl TagSelector<'_> {
         SelectError::NoTag { code: "too_many", reason, hint }
     }
 
-    /// Returns the creation time of a tag's image, or the code of the reason to skip the tag.
-    fn creation_time(
-        &mut self,
-        repository: &Repository,
-        tag: &str,
-    ) -> Result<Result<Rank, &'static str>, SelectError> {
+    fn creation_time(&mut self, repository: &Repository, tag: &str) -> Result<CreationTime, SelectError> {
         let digest = match self.resolve(repository, tag)? {
-            Ok(digest) => digest,
-            Err(code) => return Ok(Err(code)),
+            Resolution::Found(digest) => digest,
+            Resolution::Missing(code) => return Ok(CreationTime::Missing(code)),
         };
+
         let info = self.image_info(repository, digest.as_str())?;
         if !info.supports_platform {
-            return Ok(Err("platform"));
+            return Ok(CreationTime::Unusable("platform"));
         }
-        Ok(info.creation_rank().ok_or("no_date"))
+        match info.creation_rank() {
+            Some(rank) => Ok(CreationTime::Known(rank)),
+            None => Ok(CreationTime::Unusable("no_date")),
+        }
     }
 
     /// Returns an image's metadata. A digest's content never changes, so the result is cached.
@@ -404,11 +483,16 @@ impl TagSelector<'_> {
         digest: &str,
     ) -> Result<ImageInfo, SelectError> {
         let platform = self.options.platform;
-        let cache_key = platform.map_or(digest.to_owned(), |platform| format!("{digest} {platform}"));
-        let cached_info =
-            self.state.inspected.get(&cache_key).or_else(|| self.previous_info.get(&cache_key)).cloned();
-        let mut info =
-            cached_info.map_or_else(|| fetch_image_info(repository, self.image, digest, platform), Ok)?;
+        let cache_key = match platform {
+            Some(platform) => format!("{digest} {platform}"),
+            None => digest.to_owned(),
+        };
+
+        let cached_info = self.state.inspected.get(&cache_key).or_else(|| self.previous_info.get(&cache_key));
+        let mut info = match cached_info {
+            Some(info) => info.clone(),
+            None => fetch_image_info(repository, self.image, digest, platform)?,
+        };
         if self.options.has_state && self.options.min_age.is_some() {
             info.first_seen_at.get_or_insert_with(|| cli::rfc3339(self.options.now).to_string());
         }
@@ -416,4 +500,8 @@ impl TagSelector<'_> {
         self.state.inspected.insert(cache_key, info.clone());
         Ok(info)
     }
+}
+
+fn has_digit(tag: &str) -> bool {
+    tag.contains(|c: char| c.is_ascii_digit())
 }

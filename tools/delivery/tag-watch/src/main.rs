@@ -189,13 +189,16 @@ const INCOMPLETE_TAG_MESSAGE: &str = "the tag is incomplete: is a variable unset
 
 /// A constraint with its text, which identifies it in the state file.
 #[derive(Clone, Debug)]
-struct ConstraintArg(Constraint, String);
+struct ConstraintArg {
+    parsed: Constraint,
+    text: String,
+}
 
 impl FromStr for ConstraintArg {
     type Err = version::ParseError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        Ok(Self(text.parse()?, text.to_owned()))
+        Ok(Self { parsed: text.parse()?, text: text.to_owned() })
     }
 }
 
@@ -222,12 +225,20 @@ impl FromStr for ImageArg {
 impl ImageArg {
     /// Returns the running tag or digest: from the image argument, else `--current`, else the saved state.
     fn running_version(&self, args: &Args, saved: &ImageState) -> Option<String> {
-        let from_option = args.current.clone();
-        if args.strategy == Strategy::Digest {
-            let digest = self.reference.digest.as_ref().map(ToString::to_string);
-            return digest.or(from_option).or_else(|| saved.digest.clone());
-        }
-        self.reference.tag.clone().filter(|_| self.has_tag).or(from_option).or_else(|| saved.selected.clone())
+        let saved_version = if args.strategy == Strategy::Digest { &saved.digest } else { &saved.selected };
+        self.given_version(args).or_else(|| saved_version.clone())
+    }
+
+    /// Returns the running tag or digest if the command line has it.
+    fn given_version(&self, args: &Args) -> Option<String> {
+        let from_image = if args.strategy == Strategy::Digest {
+            self.reference.digest.as_ref().map(ToString::to_string)
+        } else if self.has_tag {
+            self.reference.tag.clone()
+        } else {
+            None
+        };
+        from_image.or_else(|| args.current.clone())
     }
 
     /// Returns the saved state of the series that is watched for this image.
@@ -236,8 +247,9 @@ impl ImageArg {
             let watched_tag = self.reference.tag.as_deref().unwrap_or("latest");
             return state.entry(&self.name(), watched_tag, |tag| tag == watched_tag);
         }
-        let given_tag = self.running_version(args, &ImageState::default()).filter(|_| !args.any_series);
-        let series = given_tag.and_then(|tag| rules.series(&tag));
+
+        let series =
+            if args.any_series { None } else { self.given_version(args).and_then(|tag| rules.series(&tag)) };
         let key = args.series_key(series.as_ref());
         state.entry(&self.name(), &key, |tag| rules.rank(tag, series.as_ref()).is_ok())
     }
@@ -274,8 +286,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let rules = args.rules();
     let registry_config = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
     let registries = registry::Registries::new(registry_config).context("reading arguments")?;
-    let key = args.key.as_ref().map(cli::read_secret_bytes).transpose()?;
-    let key = key.map(|pem| TrustedKeys::parse(&pem)).transpose().context("reading --key")?;
+    let key = args.trusted_keys()?;
     let options = SelectOptions {
         key: key.as_ref(),
         rolled_back: &args.rolled_back,
@@ -292,62 +303,72 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
 
     let mut state: WatchState = args.state.load(STATE_VERSION)?.unwrap_or_default();
-    let mut verdict = Answer::Yes;
-    let mut errors = Vec::new();
-    let mut unavailable_registries = BTreeSet::new();
+    let mut outcome = Outcome::default();
     for image in &args.images {
-        let name = image.name();
-        let registry = &image.reference.registry;
         let saved_state = image.saved_state(args, &rules, &mut state);
         let mut choice = image.initial_choice(args, saved_state);
-        let select_result = if unavailable_registries.contains(registry) {
+        let select_result = if outcome.unavailable_registries.contains(&image.reference.registry) {
             Err(SelectError::Skipped)
         } else {
-            let previous_info = std::mem::take(&mut saved_state.inspected);
-            TagSelector {
-                options: &options,
-                image: &image.reference,
-                choice: &mut choice,
-                state: saved_state,
-                previous_info,
-                rolled_back: Vec::new(),
-            }
-            .run()
+            TagSelector::new(&options, &image.reference, &mut choice, saved_state).run()
         };
 
-        choice.error = select_result.as_ref().err().map(|error| error.code().to_owned());
+        if let Err(failure) = &select_result {
+            choice.error = Some(failure.code().to_owned());
+        }
         out.emit(&choice)?;
         out.flush()?;
 
-        let Err(failure) = select_result else {
-            verdict = if args.check && choice.changed { Answer::No } else { verdict };
-            continue;
-        };
-        let is_negative = matches!(failure, SelectError::NoTag { .. });
-        let error = failure.into_cli_error(&name);
-
-        if is_negative {
-            verdict = Answer::No;
-            warn(&error);
-        } else {
-            if error.kind() == FaultKind::Unavailable {
-                unavailable_registries.insert(registry.clone());
-            }
-            errors.push(error);
+        match select_result {
+            Ok(()) => outcome.is_negative |= args.check && choice.changed,
+            Err(failure) => outcome.add_failure(image, failure),
         }
     }
 
     args.state.commit(out, STATE_VERSION, &state)?;
-    if errors.len() == args.images.len() {
-        // Prefer a retryable error, since a retry may help for at least one image.
-        let error_index = errors.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
-        let error = errors.remove(error_index);
-        errors.iter().for_each(warn);
-        return Err(error);
+    outcome.exit_status(args.images.len())
+}
+
+/// The results of the images that were checked so far.
+#[derive(Default)]
+struct Outcome {
+    /// Whether an image has no matching tag or, with `--check`, should run another one.
+    is_negative: bool,
+    /// One for each image whose registry could not be read.
+    errors: Vec<Error>,
+    /// The registries that are not asked again.
+    unavailable_registries: BTreeSet<String>,
+}
+
+impl Outcome {
+    fn add_failure(&mut self, image: &ImageArg, failure: SelectError) {
+        let has_no_tag = matches!(failure, SelectError::NoTag { .. });
+        let error = failure.into_cli_error(&image.name());
+        if has_no_tag {
+            self.is_negative = true;
+            warn(&error);
+            return;
+        }
+
+        if error.kind() == FaultKind::Unavailable {
+            self.unavailable_registries.insert(image.reference.registry.clone());
+        }
+        self.errors.push(error);
     }
 
-    errors.iter().for_each(warn);
-    Ok(if errors.is_empty() { verdict } else { Answer::No })
+    /// Prints the errors. The run itself fails only if every image has one.
+    fn exit_status(mut self, image_count: usize) -> cli::Result {
+        if self.errors.len() < image_count {
+            self.errors.iter().for_each(warn);
+            return Ok(Answer::from(self.errors.is_empty() && !self.is_negative));
+        }
+
+        // Prefer a retryable error, since a retry may help for at least one image.
+        let retryable_index = self.errors.iter().position(|error| error.kind() == FaultKind::Unavailable);
+        let error = self.errors.remove(retryable_index.unwrap_or(0));
+        self.errors.iter().for_each(warn);
+        Err(error)
+    }
 }
 
 /// Prints the error of one image as a warning, so that the others are still checked.
@@ -360,10 +381,16 @@ fn warn(error: &Error) {
 
 impl Args {
     fn rules(&self) -> Rules {
-        let any_release = || (self.strategy == Strategy::Semver).then(Constraint::default);
+        let constraint = match &self.constraint {
+            Some(constraint) => Some(constraint.parsed.clone()),
+            // The default allows any release.
+            None if self.strategy == Strategy::Semver => Some(Constraint::default()),
+            None => None,
+        };
+
         Rules {
             strategy: self.strategy,
-            constraint: self.constraint.as_ref().map(|constraint| constraint.0.clone()).or_else(any_release),
+            constraint,
             prereleases: self.prereleases,
             allow: self.allow.clone(),
             ignore: self.ignore.clone(),
@@ -371,45 +398,55 @@ impl Args {
         }
     }
 
+    fn trusted_keys(&self) -> cli::Result<Option<TrustedKeys>> {
+        let Some(source) = &self.key else { return Ok(None) };
+
+        let pem = cli::read_secret_bytes(source)?;
+        let keys = TrustedKeys::parse(&pem).context("reading --key")?;
+        Ok(Some(keys))
+    }
+
     /// Returns the text that identifies these rules and a series in the state file. It starts with `=`, unlike
     /// the watched tag that identifies an entry of `--strategy digest`.
     fn series_key(&self, series: Option<&Series>) -> String {
         let strategy = self.strategy.to_possible_value();
-        let mut parts = vec![format!("={}", strategy.as_ref().map_or("", PossibleValue::get_name))];
+        let strategy_name = strategy.as_ref().map_or("", PossibleValue::get_name);
+
+        let mut parts = vec![format!("={strategy_name}")];
         parts.extend(series.map(Series::to_string));
-        parts.extend(self.constraint.iter().map(|constraint| format!("constraint={}", constraint.1)));
+        parts.extend(self.constraint.iter().map(|constraint| format!("constraint={}", constraint.text)));
         if self.prereleases {
             parts.push("prereleases".to_owned());
         }
-
         parts.extend(self.allow.iter().map(|rule| format!("allow={rule}")));
         parts.extend(self.ignore.iter().map(|rule| format!("ignore={rule}")));
         parts.extend(self.extract.iter().map(|rule| format!("extract={rule}")));
         parts.extend(self.require_platform.iter().map(|platform| format!("platform={platform}")));
         parts.extend(self.min_age.map(|age| format!("min-age={}", age.as_secs())));
+
         parts.join(" ")
     }
 
     /// Rejects options that would have no effect, or that lack a required input.
     fn validate(&self) -> cli::Result<()> {
-        let invalid_error = |reason: String| Err(Error::invalid("reading arguments", reason));
         let has_rules = self.constraint.is_some()
             || self.extract.is_some()
-            || !(self.allow.is_empty() && self.ignore.is_empty());
+            || !self.allow.is_empty()
+            || !self.ignore.is_empty();
         if self.strategy == Strategy::Digest && has_rules {
-            return invalid_error(
-                "--strategy digest watches one tag: options that choose among tags do not apply".into(),
-            );
+            let reason = "--strategy digest watches one tag: options that choose among tags do not apply";
+            return Err(Error::invalid("reading arguments", reason));
         }
 
-        let lacks_current = |image: &&ImageArg| image.running_version(self, &ImageState::default()).is_none();
-        match self.images.iter().find(lacks_current) {
-            Some(image) if self.check && self.state.path().is_none() => invalid_error(format!(
-                "--check needs the running version: use --current, or {}:TAG",
-                image.name()
-            )),
-            _ => Ok(()),
+        if self.check
+            && self.state.path().is_none()
+            && let Some(image) = self.images.iter().find(|image| image.given_version(self).is_none())
+        {
+            let reason = format!("--check needs the running version: use --current, or {}:TAG", image.name());
+            return Err(Error::invalid("reading arguments", reason));
         }
+
+        Ok(())
     }
 }
 
