@@ -8,7 +8,7 @@ use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 use pipeline::clean::{Cast, Decimal};
 
-use crate::row::{JsonKind, json_kind, quoted, unquote};
+use crate::json_text::{JsonKind, json_kind, quoted, unquote};
 
 /// Converts a JSON value to a type. Returns the new JSON, or `None` if the value is already in that form.
 pub(crate) fn cast(json: &str, target: &Cast) -> Result<Option<String>, String> {

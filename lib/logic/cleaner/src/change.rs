@@ -1,38 +1,14 @@
 //! Extracts the `before` and `after` rows from the envelope of a change record (the Debezium or `row_change`
 //! object that holds them and `op`), and writes them back.
 
-use std::collections::HashSet;
-
 use message::change::{self, Op};
-use pipeline::clean::{FieldPath, Rule};
 
-use crate::Violation;
 use crate::connect_schema::SchemaRewriter;
-use crate::expression;
 use crate::flattened::{self, Markers};
 use crate::json_nulls::JsonNulls;
-use crate::row::{Row, quoted};
-use crate::step::Step;
-
-/// Debezium's placeholder for a long value that an update did not change. While the rules run, it also
-/// stands for the columns in `unchanged` of a `row_change`.
-pub(crate) const UNAVAILABLE_VALUE: &str = "\"__debezium_unavailable_value\"";
-
-/// Whether a value is Debezium's [`UNAVAILABLE_VALUE`] placeholder, as a string, in an array, or as Base64
-/// bytes.
-pub(crate) fn is_unavailable(json: &str) -> bool {
-    json.trim_start_matches('[').trim_end_matches(']') == UNAVAILABLE_VALUE
-        || json == "\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\""
-}
-
-/// Returns the column in `after.card`, `value.after.card` or `payload.after.card`.
-pub(crate) fn column_in(image: &str, path: &FieldPath) -> Option<FieldPath> {
-    let depth = path.names().position(|name| !matches!(name, "value" | "payload"))?;
-    path.skip(depth + 1).filter(|_| path.names().nth(depth) == Some(image))
-}
-
-/// Top-level field names of a Debezium or `row_change` envelope that table columns rarely have.
-const ENVELOPE_FIELDS: [&str; 7] = ["record", "op", "before", "after", "unchanged", "json_nulls", "src"];
+use crate::json_text::{UNAVAILABLE_VALUE, is_unavailable, quoted};
+use crate::row::Row;
+use crate::violation::Violation;
 
 /// The operation and format of a change record, and the location of its Debezium or `row_change` envelope.
 #[derive(Clone, Copy, Debug)]
@@ -76,6 +52,11 @@ impl ChangeFormat {
 
     pub(crate) fn is_tombstone(self) -> bool {
         self.envelope_path.is_none()
+    }
+
+    /// Whether the record itself is the envelope, and not a wrapper around it.
+    pub(crate) fn is_outermost(self) -> bool {
+        self.envelope_path.is_some_and(<[_]>::is_empty)
     }
 }
 
@@ -228,79 +209,5 @@ impl Change {
             }
         }
         envelope.set_field("after", after.json());
-    }
-}
-
-/// The column names seen in change records so far, which distinguish columns from the change record's own
-/// fields, such as `op`.
-#[derive(Debug, Default)]
-pub(crate) struct KnownColumns {
-    names: HashSet<String>,
-    has_seen_complete_row: bool,
-}
-
-impl KnownColumns {
-    /// The maximum number of names that are remembered. No table has this many columns.
-    const MAX_NAMES: usize = 1 << 16;
-
-    pub(crate) fn record_names(&mut self, change: &Change) {
-        self.has_seen_complete_row |= change.after.is_some();
-        for field in change.after.iter().chain(&change.before).flat_map(|row| &row.fields) {
-            if !self.names.contains(&*field.name) && self.names.len() < Self::MAX_NAMES {
-                self.names.insert(field.name.to_string());
-            }
-        }
-    }
-
-    /// Whether a rule names fields of the change record itself, as in `after.card` or `op`, and not table
-    /// columns.
-    pub(crate) fn is_for_envelope(&self, step: &Step, record: &Row, change: &Change) -> bool {
-        let in_envelope = |path: &FieldPath| self.is_in_envelope(path, &step.rule, record, change);
-        match step.rule {
-            Rule::Keep(_) => step.paths.iter().all(in_envelope),
-            _ => step.paths.iter().any(in_envelope),
-        }
-    }
-
-    fn is_in_envelope(&self, path: &FieldPath, rule: &Rule, record: &Row, change: &Change) -> bool {
-        let name = path.top_level_name();
-        let is_position = matches!(rule, Rule::Dedupe(_)) && change::is_metadata_field(name);
-        if change.format.is_flattened && (flattened::is_marker(name) || is_position) {
-            return record.field(name).is_some();
-        }
-
-        let mut rows = change.after.iter().chain(&change.before);
-        if self.names.contains(name) || rows.any(|row| row.field(name).is_some()) {
-            return false;
-        }
-        if record.field(name).is_none() {
-            // Debezium's truncate has no rows, and few updates have `unchanged`.
-            let is_outermost = change.format.envelope_path.is_some_and(<[_]>::is_empty);
-            return is_outermost
-                && !change.format.is_flattened
-                && matches!(name, "before" | "after" | "unchanged" | "json_nulls");
-        }
-
-        if !path.nested_names().is_empty() {
-            return self.has_seen_complete_row
-                || path.names().any(|name| matches!(name, "before" | "after"))
-                || change.format.is_tombstone()
-                || record.get(path).is_ok_and(|found| found.is_some());
-        }
-
-        match rule {
-            Rule::Default(_) => false,
-            Rule::Mask(_) | Rule::Hash(_) => {
-                name == "key" || self.has_seen_complete_row && !ENVELOPE_FIELDS.contains(&name)
-            }
-            _ if self.has_seen_complete_row || ENVELOPE_FIELDS.contains(&name) => true,
-            // Only deletes have been seen so far, so the name may still belong to a column.
-            Rule::Keep(_) => true,
-            Rule::Drop(_) => !matches!(name, "payload" | "value"),
-            Rule::Jq(text) => {
-                matches!(name, "payload" | "value") && expression::starts_with_field(text, name)
-            }
-            _ => false,
-        }
     }
 }

@@ -4,11 +4,12 @@ use jiff::civil::DateTime;
 use message::change::Op;
 use pipeline::clean::{FieldPath, Rule};
 
-use crate::Violation;
-use crate::change::{Change, UNAVAILABLE_VALUE, is_unavailable};
+use crate::change::Change;
+use crate::json_text::{UNAVAILABLE_VALUE, is_unavailable};
 use crate::mask_guard::ColumnEvidence;
 use crate::row::Row;
 use crate::step::{Step, Verdict};
+use crate::violation::Violation;
 
 /// Applies a rule to `after` and `before`.
 pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Result<Verdict, Violation> {

@@ -10,18 +10,23 @@ use pipeline::clean::{Dedupe, FieldPath, Hash, Rule};
 use ring::hmac;
 use streaming_records::{Marks, SourceColumns};
 
-use crate::change::{Change, ChangeFormat, KnownColumns, column_in};
+use crate::change::{Change, ChangeFormat};
+use crate::columns::column_in;
 use crate::connect_schema::SchemaRewriter;
 use crate::dedupe::{DedupeState, Origin};
+use crate::hash_key::{HashKey, ReadSecret};
 use crate::hidden::HiddenFields;
 use crate::key_and_headers::MessagePart;
 use crate::key_guard::KeyGuard;
 use crate::key_layout::KeyLayout;
+use crate::known_columns::KnownColumns;
 use crate::mask_guard::{ColumnEvidence, MaskGuard};
 use crate::message_parts::{MessageParts, split_at_row};
 use crate::row::Row;
-use crate::step::{Step, Verdict, Violation};
-use crate::{HashKey, ReadSecret, Warning, change_rules, decimals, expression};
+use crate::step::{Step, Verdict};
+use crate::violation::Violation;
+use crate::warning::Warning;
+use crate::{change_rules, decimals, expression};
 
 /// The fields of a message, without `ts`, which many rows have too.
 const MESSAGE_FIELDS: [&str; 10] = [
@@ -599,6 +604,10 @@ fn mirror_step(step: &Step, steps: &[Step]) -> fault::Result<Option<Step>> {
 }
 
 #[cfg(test)]
+mod json_null_tests;
+#[cfg(test)]
 mod message_tests;
+#[cfg(test)]
+mod rule_tests;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,7 @@ use pipeline::TableRules;
 use pipeline::clean::{FieldPath, Rule};
 use streaming_records::SourceColumns;
 
-use crate::Warning;
+use crate::warning::Warning;
 
 /// The shortest name that is not part of a longer one by chance.
 const MIN_PART_CHARS: usize = 4;

@@ -276,6 +276,12 @@ fn cast_type(cast: &Cast) -> String {
     .to_owned()
 }
 
+/// Returns the column in `after.card`, `value.after.card` or `payload.after.card`.
+pub(crate) fn column_in(image: &str, path: &FieldPath) -> Option<FieldPath> {
+    let depth = path.names().position(|name| !matches!(name, "value" | "payload"))?;
+    path.skip(depth + 1).filter(|_| path.names().nth(depth) == Some(image))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,7 @@ use message::change::ENVELOPE_FIELDS;
 use pipeline::clean::{Cast, FieldPath, Rule};
 use serde_json::{Value, json};
 
-use crate::change::column_in;
+use crate::columns::column_in;
 use crate::row::Row;
 
 /// The effect of one step on the top-level columns.

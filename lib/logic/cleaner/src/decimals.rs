@@ -3,9 +3,10 @@
 use pipeline::clean::Rule;
 use serde_json::Value;
 
-use crate::change::is_unavailable;
-use crate::row::{JsonKind, Row, json_kind};
-use crate::step::{Step, Violation};
+use crate::json_text::{JsonKind, is_unavailable, json_kind};
+use crate::row::Row;
+use crate::step::Step;
+use crate::violation::Violation;
 
 #[derive(Debug)]
 pub(crate) struct DecodedDecimal<'a> {

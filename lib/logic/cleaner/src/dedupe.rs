@@ -12,8 +12,9 @@ use streaming_records::Position;
 
 use self::stored::StoredKeys;
 use crate::change::Change;
+use crate::json_text::{JsonKind, json_kind, quoted, unquote};
 use crate::row::Row;
-use crate::step;
+use crate::violation::Violation;
 
 /// The place of a message in its topic.
 #[derive(Clone, Copy, Debug, Default)]
@@ -179,7 +180,7 @@ impl DedupeState {
     }
 
     fn key_of(&self, row: Option<&Row>, paths: &[FieldPath]) -> Option<String> {
-        let key = step::dedupe_key(row?, paths).ok()??;
+        let key = dedupe_key(row?, paths).ok()??;
         Some(self.identify(key))
     }
 
@@ -208,6 +209,29 @@ impl DedupeState {
             self.remove(&key);
         }
     }
+}
+
+/// Builds the deduplication key from the given fields, normalizing the notation of numbers and string
+/// escapes. Returns `None` if a field is missing or null: as in SQL, null is equal to nothing.
+pub(crate) fn dedupe_key(row: &Row, paths: &[FieldPath]) -> Result<Option<String>, Violation> {
+    let mut key_text = String::new();
+    for path in paths {
+        let Some(json) = row.get_non_null(path)? else { return Ok(None) };
+        if json.contains('\\')
+            && let Some(unescaped) = unquote(json)
+        {
+            key_text.push_str(&quoted(&unescaped));
+        } else if json_kind(json) == JsonKind::Number {
+            key_text.push_str(&values::number::canonical(json));
+        } else {
+            key_text.push_str(json);
+        }
+
+        // A line feed separates the values: no scalar contains an unescaped one.
+        key_text.push('\n');
+    }
+
+    Ok(Some(key_text))
 }
 
 #[cfg(test)]

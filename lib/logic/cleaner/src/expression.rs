@@ -3,8 +3,8 @@
 
 use pipeline::clean::FieldPath;
 
-use crate::Violation;
 use crate::row::Row;
+use crate::violation::Violation;
 
 /// Values that are substituted for an unknown column. A result field that differs between them is unknown
 /// too.

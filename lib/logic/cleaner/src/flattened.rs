@@ -2,8 +2,8 @@
 
 use message::change::{DELETED_FIELD, Op};
 
-use crate::change::is_unavailable;
-use crate::row::{Field, Row, quoted};
+use crate::json_text::{is_unavailable, quoted};
+use crate::row::{Field, Row};
 
 const OP_FIELD: &str = "__op";
 

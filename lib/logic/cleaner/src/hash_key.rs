@@ -2,7 +2,7 @@
 
 use fault::{Error, SecretRef};
 
-use crate::Warning;
+use crate::warning::Warning;
 
 /// The minimum length of a key, so that it cannot be guessed.
 const MIN_KEY_BYTES: usize = 16;

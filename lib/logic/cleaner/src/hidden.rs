@@ -1,11 +1,9 @@
-//! Keeps masked, hashed and dropped values out of error messages and rejected change records.
+//! Finds the masked, hashed and dropped fields, whose values stay out of error messages and rejected change records.
 
 use std::collections::BTreeSet;
 
 use pipeline::clean::{FieldPath, Rule};
 
-use crate::cast::abbreviate;
-use crate::row::{Row, unquote};
 use crate::step::Step;
 
 /// The fields whose values are masked, hashed or dropped.
@@ -56,13 +54,4 @@ impl HiddenFields {
     pub(crate) fn redaction_rules(&self) -> Vec<Rule> {
         if self.paths.is_empty() { Vec::new() } else { vec![Rule::Drop(self.paths())] }
     }
-}
-
-/// Replaces a field's value at the start of an error message with "the value".
-pub(crate) fn redact_error(error: String, row: &Row, path: &FieldPath) -> String {
-    let Ok(Some(json)) = row.get(path) else { return error };
-    let unquoted = unquote(json).unwrap_or_default();
-    let value_prefixes = [format!("`{}` ", abbreviate(&unquoted)), format!("{} ", abbreviate(json))];
-    let message_tail = value_prefixes.iter().find_map(|value| error.strip_prefix(value));
-    message_tail.map(|message_tail| format!("the value {message_tail}")).unwrap_or(error)
 }

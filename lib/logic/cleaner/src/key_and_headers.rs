@@ -4,9 +4,10 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use crate::connect_schema::SchemaRewriter;
+use crate::json_text::{JsonKind, json_kind, quoted, unquote};
 use crate::key_layout::{KeyLayout, Leaf, Slot, Source, find_sources};
 use crate::repeated_value::RepeatedValue;
-use crate::row::{JsonKind, Row, json_kind, quoted, unquote};
+use crate::row::Row;
 
 /// Headers in which Debezium puts the other key when an update changes the primary key.
 pub(crate) const KEY_HEADERS: [&str; 2] = ["__debezium.oldkey", "__debezium.newkey"];

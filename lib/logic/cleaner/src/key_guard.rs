@@ -4,13 +4,14 @@ use std::collections::HashMap;
 
 use pipeline::clean::Rule;
 
-use crate::Warning;
 use crate::key_and_headers::MessagePart;
 use crate::mask_guard::is_personal;
 use crate::message_parts::MessageParts;
 use crate::repeated_value::RepeatedValue;
 use crate::row::Row;
-use crate::step::{Step, Verdict, Violation};
+use crate::step::{Step, Verdict};
+use crate::violation::Violation;
+use crate::warning::Warning;
 
 /// The maximum number of masked keys that are compared.
 const MAX_MASKED_KEYS: usize = 100_000;

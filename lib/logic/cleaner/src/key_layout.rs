@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use crate::row::{Field, JsonKind, Row, json_kind, unquote};
+use crate::json_text::{JsonKind, json_kind, unquote};
+use crate::row::{Field, Row};
 
 /// The minimum length of a value that is matched as a substring. A shorter one could match by chance.
 const MIN_SUBSTRING_BYTES: usize = 4;

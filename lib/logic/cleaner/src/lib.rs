@@ -13,6 +13,9 @@
 //! Inside, each input becomes a `row::Row`, and each rule a `step::Step`. For a change record, `change` unwraps the
 //! envelope and `change_rules` applies each step to the rows inside. `message_parts` applies it to the key and the
 //! headers. `key_guard` checks the resulting key, and `mask_guard` that each mask finds its field.
+//!
+//! The modules depend in one direction: `json_text` and `violation` come first, then `row`, `change`, `step`, the
+//! modules that apply steps, `cleaner`, and last its three feeders.
 
 mod cast;
 mod change;
@@ -28,9 +31,11 @@ mod flattened;
 mod hash_key;
 mod hidden;
 mod json_nulls;
+mod json_text;
 mod key_and_headers;
 mod key_guard;
 mod key_layout;
+mod known_columns;
 mod lines;
 mod marks;
 mod mask_guard;
@@ -45,6 +50,8 @@ mod schema;
 mod step;
 mod table;
 mod value_set;
+mod violation;
+mod warning;
 
 pub use cleaner::Cleaner;
 pub use column_trace::ColumnTrace;
@@ -53,28 +60,6 @@ pub use hash_key::{HashKey, ReadSecret};
 pub use lines::{Cleaned, Counts, LineCleaner, MAX_LINE_BYTES};
 pub use messages::{CleanedMessage, Header, InputMessage, MessageCleaner, Outcome, OutputMessage};
 pub use redaction::redact_by_rules;
-pub use step::Violation;
 pub use table::TableCleaner;
-
-/// A problem that does not stop the cleaning, for the caller to log.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Warning {
-    /// The problem.
-    pub message: String,
-    /// The remedy, if one is known.
-    pub hint: Option<String>,
-}
-
-impl Warning {
-    fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), hint: None }
-    }
-
-    fn missing_field(rule: &str, field: &str) -> Self {
-        Self::new(format!("{rule}: no row had a field {field}"))
-    }
-
-    fn with_hint(message: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { message: message.into(), hint: Some(hint.into()) }
-    }
-}
+pub use violation::Violation;
+pub use warning::Warning;

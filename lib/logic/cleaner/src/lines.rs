@@ -5,11 +5,14 @@ use ndjson::{FieldNameChecker, Line};
 use pipeline::clean::Rule;
 use records::Reject;
 
+use crate::cleaner::Cleaner;
+use crate::flattened;
 use crate::marks::LineMarks;
 use crate::mask_guard::has_more_than_a_key;
 use crate::row::Row;
-use crate::step::{Verdict, Violation};
-use crate::{Cleaner, Warning, flattened};
+use crate::step::Verdict;
+use crate::violation::Violation;
+use crate::warning::Warning;
 
 /// The length of the longest row.
 pub const MAX_LINE_BYTES: usize = 16 << 20;

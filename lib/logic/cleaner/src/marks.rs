@@ -4,10 +4,12 @@ use pipeline::clean::Rule;
 use serde_json::Value;
 use streaming_records::{Marks, SourceColumns};
 
+use crate::cleaner::Cleaner;
 use crate::columns::{RuleScope, message_columns};
 use crate::dedupe::Origin;
-use crate::row::{Row, quoted, unquote};
-use crate::{Cleaner, expression};
+use crate::expression;
+use crate::json_text::{quoted, unquote};
+use crate::row::Row;
 
 /// Rewrites the header `bareplane.columns`, which seldom differs from that of the message before.
 #[derive(Debug)]

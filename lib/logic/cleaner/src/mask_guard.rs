@@ -4,9 +4,10 @@ use ndjson::FieldNameChecker;
 use pipeline::clean::FieldPath;
 use streaming_records::SourceColumns;
 
-use crate::Violation;
+use crate::json_text::{JsonKind, json_kind};
 use crate::key_layout::is_id_name;
-use crate::row::{Field, JsonKind, Row, json_kind};
+use crate::row::{Field, Row};
+use crate::violation::Violation;
 
 /// The extent to which a row shows which columns its table has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

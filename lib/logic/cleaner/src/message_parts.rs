@@ -9,7 +9,8 @@ use crate::change::Change;
 use crate::key_and_headers::{MessagePart, PartFinder};
 use crate::key_layout::{KeyLayout, leaves};
 use crate::row::Row;
-use crate::step::{Step, Violation};
+use crate::step::Step;
+use crate::violation::Violation;
 use crate::{change_rules, decimals};
 
 /// The fields that lead from a record to its row.

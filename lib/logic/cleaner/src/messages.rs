@@ -8,13 +8,15 @@ use jiff::civil::DateTime;
 use ndjson::FieldNameChecker;
 use streaming_records::{Marks, SourceColumns, WindowProgress};
 
+use crate::cleaner::Cleaner;
 use crate::columns::RuleScope;
 use crate::dedupe::Origin;
 use crate::key_and_headers::KEY_HEADERS;
 use crate::marks::ColumnsHeader;
 use crate::row::Row;
-use crate::step::{Verdict, Violation};
-use crate::{Cleaner, Warning};
+use crate::step::Verdict;
+use crate::violation::Violation;
+use crate::warning::Warning;
 
 /// The name and the value of a header.
 pub type Header = (Vec<u8>, Option<Vec<u8>>);

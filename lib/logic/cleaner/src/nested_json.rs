@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use crate::row::{quoted, unquote};
+use crate::json_text::{quoted, unquote};
 
 /// The reason why a path cannot be followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,11 +5,11 @@ use std::path::Path;
 use fault::{Context, FailureReason};
 use pipeline::clean::FieldPath;
 
-use crate::Violation;
+use crate::violation::Violation;
 
 #[derive(Debug)]
 pub(crate) struct Schema {
-    never: std::convert::Infallible,
+    never: !,
     pub(crate) envelope_fields: Vec<FieldPath>,
 }
 

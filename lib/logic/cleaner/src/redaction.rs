@@ -7,7 +7,7 @@ use records::Reject;
 use serde_json::value::{RawValue, to_raw_value};
 use streaming_records::SourceColumns;
 
-use crate::ColumnTrace;
+use crate::column_trace::ColumnTrace;
 
 type Object = BTreeMap<String, Box<RawValue>>;
 

@@ -2,10 +2,12 @@
 
 use pipeline::clean::Rule;
 
+use crate::json_text::unquote;
 use crate::key_layout::{Leaf, leaves};
 use crate::nested_json;
-use crate::row::{Row, unquote};
-use crate::step::{Step, Violation};
+use crate::row::Row;
+use crate::step::Step;
+use crate::violation::Violation;
 
 /// A value in a key or header, and the columns that have it.
 #[derive(Debug)]

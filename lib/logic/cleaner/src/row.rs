@@ -10,9 +10,9 @@ use serde::Deserialize;
 use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use crate::Violation;
-use crate::change::is_unavailable;
+use crate::json_text::{JsonKind, is_unavailable, json_kind};
 use crate::nested_json::{self, TraversalError};
+use crate::violation::Violation;
 
 /// The maximum number of fields in a row, which is more than any table has.
 const MAX_FIELDS: usize = 4096;
@@ -32,28 +32,6 @@ pub(crate) struct Field<'a> {
     pub(crate) name: Cow<'a, str>,
     /// The value, as JSON text.
     pub(crate) json: Cow<'a, str>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum JsonKind {
-    Null,
-    Bool,
-    Number,
-    Text,
-    Nested,
-}
-
-impl JsonKind {
-    /// Describes the type for an error message, such as "a number".
-    pub(crate) fn description(self) -> &'static str {
-        match self {
-            Self::Null => "null",
-            Self::Bool => "a boolean",
-            Self::Number => "a number",
-            Self::Text => "text",
-            Self::Nested => "a list or an object",
-        }
-    }
 }
 
 impl<'a> Row<'a> {
@@ -248,39 +226,6 @@ fn traversal_violation(path: &FieldPath, error: TraversalError) -> Violation {
     Violation::in_field(path, error.message())
 }
 
-/// Returns the type of a JSON value, from its first byte.
-pub(crate) fn json_kind(json: &str) -> JsonKind {
-    match json.as_bytes().first() {
-        Some(b'"') => JsonKind::Text,
-        Some(b'{' | b'[') => JsonKind::Nested,
-        Some(b't' | b'f') => JsonKind::Bool,
-        Some(b'n') => JsonKind::Null,
-        _ => JsonKind::Number,
-    }
-}
-
-/// Like [`unquote`], but returns an error message for an invalid escape.
-pub(crate) fn try_unquote(json: &str) -> Result<Cow<'_, str>, String> {
-    unquote(json).ok_or_else(|| "an invalid escape in its text".to_owned())
-}
-
-/// Returns the contents of a JSON string, or any other JSON value unchanged. Returns `None` for an invalid
-/// escape.
-pub(crate) fn unquote(json: &str) -> Option<Cow<'_, str>> {
-    match json.strip_circumfix('"', '"') {
-        Some(inner) if !inner.contains('\\') => Some(Cow::Borrowed(inner)),
-        Some(_) => serde_json::from_str(json).ok().map(Cow::Owned),
-        None => Some(Cow::Borrowed(json)),
-    }
-}
-
-/// Encodes text as a JSON string.
-pub(crate) fn quoted(text: &str) -> String {
-    let mut json = Vec::with_capacity(text.len() + 2);
-    quote(text, &mut json);
-    String::from_utf8(json).unwrap_or_default()
-}
-
 fn write_unescaped(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
     out.extend_from_slice(text.as_bytes());
@@ -335,6 +280,8 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use serde_json::Value;
+
+    use crate::json_text::{quoted, unquote};
 
     /// Generates JSON objects, and random sequences of JSON tokens.
     fn json_like_text() -> impl Strategy<Value = String> {

@@ -8,8 +8,8 @@ use jsonschema::{PatternOptions, Retrieve, Uri, ValidationError, Validator};
 use pipeline::clean::FieldPath;
 use serde_json::Value;
 
-use crate::Violation;
 use crate::cast::abbreviate;
+use crate::violation::Violation;
 
 const MAX_SCHEMA_BYTES: u64 = 1 << 20;
 

@@ -11,9 +11,12 @@ use ndjson::LineReader;
 use pipeline::clean::Rule;
 use streaming_records::SourceColumns;
 
+use crate::cleaner::Cleaner;
 use crate::column_trace::ColumnTrace;
+use crate::hash_key::ReadSecret;
+use crate::lines::{Cleaned, LineCleaner, MAX_LINE_BYTES};
 use crate::redaction::redact;
-use crate::{Cleaned, Cleaner, LineCleaner, MAX_LINE_BYTES, ReadSecret, Warning};
+use crate::warning::Warning;
 
 const CONTEXT: &str = "applying its rules";
 const NO_SOURCE: &str = r#"{"db":"","table":"","lsn":"0/0","tx":null,"seq":null,"ts":null}"#;

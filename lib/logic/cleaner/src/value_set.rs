@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use pipeline::clean::Scalar;
 
-use crate::row::{JsonKind, json_kind, try_unquote};
+use crate::json_text::{JsonKind, json_kind, try_unquote};
 
 /// A list of values, in which a lookup takes constant time.
 #[derive(Debug, Default)]

@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::Cleaner;
+use super::rule_tests::{clean_line, cleaner};
 use crate::row::Row;
 use crate::step::Verdict;
-use crate::step::tests::{clean_line, cleaner};
 
 const EMAIL: &str = "kim@example.net";
 const KEYS: [&str; 7] = [

@@ -2,7 +2,7 @@
 use message::change::{Decoder, Event};
 use serde_json::{Value, json};
 
-use crate::step::tests::{apply_rules, clean_line, cleaner};
+use super::rule_tests::{apply_rules, clean_line, cleaner};
 
 const IBAN: &str = "DE02120300000000202051";
 const MASKED_IBAN: &str = "********************51";
