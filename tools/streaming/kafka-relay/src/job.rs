@@ -80,34 +80,7 @@ pub(crate) struct Job {
 impl Job {
     pub(crate) fn from_args(args: &Args, document: Option<&pipeline::Pipeline>) -> cli::Result<Self> {
         let context = "reading arguments";
-        let mut from = args.from.clone();
-        let mut to = args.to.clone();
-        let mut key_paths = args.keys.clone();
-        let mut is_raw = args.raw;
-        if let (Some(document), Some(step), Some(file)) = (document, &args.step, &args.pipeline) {
-            let source = document.sources.iter().find(|source| source.name == *step);
-            let source = source.ok_or_else(|| {
-                let names: Vec<_> = document.sources.iter().map(|source| source.name.as_str()).collect();
-                Error::invalid(
-                    format!("reading {file}"),
-                    format!("no source named {step}; there are: {}", names.join(", ")),
-                )
-            })?;
-
-            if source.engine == pipeline::SourceEngine::Nifi {
-                return Err(Error::invalid(
-                    format!("reading {file}"),
-                    format!("NiFi publishes {step}, so its rows would be repeated"),
-                )
-                .hint("use nifi-flow run"));
-            }
-
-            from = Endpoint::Pipe;
-            to = Endpoint::Topic(source.to.clone());
-            is_raw = true;
-            key_paths = document.topics.get(&source.to).map_or_default(|topic| topic.key.clone());
-        }
-
+        let Route { from, to, key_paths, format } = Route::from_args(args, document)?;
         if from == Endpoint::Pipe && to == Endpoint::Pipe {
             return Err(Error::invalid(context, "neither side is a topic")
                 .hint("use --from topic:NAME or --to topic:NAME"));
@@ -119,14 +92,7 @@ impl Job {
             field_selector.select(path).invalid(context)?;
         }
 
-        let format = match (is_raw, args.kcat) {
-            (true, _) => LineFormat::Raw,
-            (_, true) => LineFormat::Kcat,
-            _ => LineFormat::Envelope,
-        };
-
         let kafka = document.and_then(|document| document.kafka.as_ref());
-        let document_partitioner = to.topic_in(document).and_then(kafka_options::partitioner);
         let mut connection = args.brokers.connection(kafka)?;
         if args.eos {
             // From a pipe, one transaction spans the whole input, so use the longest timeout that brokers
@@ -136,6 +102,7 @@ impl Job {
             connection = connection.set_default("transaction.timeout.ms", timeout_ms).context(context)?;
         }
 
+        let document_partitioner = to.topic_in(document).and_then(kafka_options::partitioner);
         Ok(Self {
             connection,
             from,
@@ -166,41 +133,97 @@ impl Job {
     }
 }
 
+/// The source and the destination, with the settings that `--step` takes from the document as well.
+struct Route {
+    from: Endpoint,
+    to: Endpoint,
+    key_paths: Vec<String>,
+    format: LineFormat,
+}
+
+impl Route {
+    fn from_args(args: &Args, document: Option<&pipeline::Pipeline>) -> cli::Result<Self> {
+        if let Some(document) = document
+            && let Some(file) = &args.pipeline
+            && let Some(step) = &args.step
+        {
+            return Self::from_step(document, file, step);
+        }
+
+        let format = if args.raw {
+            LineFormat::Raw
+        } else if args.kcat {
+            LineFormat::Kcat
+        } else {
+            LineFormat::Envelope
+        };
+        Ok(Self { from: args.from.clone(), to: args.to.clone(), key_paths: args.keys.clone(), format })
+    }
+
+    /// Returns the route from standard input to the topic of a source in the document.
+    fn from_step(document: &pipeline::Pipeline, file: &cli::Input, step: &str) -> cli::Result<Self> {
+        let context = format!("reading {file}");
+        let Some(source) = document.sources.iter().find(|source| source.name == step) else {
+            let names: Vec<_> = document.sources.iter().map(|source| source.name.as_str()).collect();
+            let reason = format!("no source named {step}; there are: {}", names.join(", "));
+            return Err(Error::invalid(context, reason));
+        };
+        if source.engine == pipeline::SourceEngine::Nifi {
+            let reason = format!("NiFi publishes {step}, so its rows would be repeated");
+            return Err(Error::invalid(context, reason).hint("use nifi-flow run"));
+        }
+
+        Ok(Self {
+            from: Endpoint::Pipe,
+            to: Endpoint::Topic(source.to.clone()),
+            key_paths: document.topics.get(&source.to).map_or_default(|topic| topic.key.clone()),
+            format: LineFormat::Raw,
+        })
+    }
+}
+
+/// Rejects options that do not fit the source, the destination or each other.
 fn check_conflicts(args: &Args, from: &Endpoint, to: &Endpoint, key_paths: &[String]) -> cli::Result<()> {
-    let is_topic = (matches!(from, Endpoint::Topic(_)), matches!(to, Endpoint::Topic(_)));
+    let reads_topic = matches!(from, Endpoint::Topic(_));
+    let writes_topic = matches!(to, Endpoint::Topic(_));
+
     let conflicts = [
-        (!is_topic.0 && args.group.is_some(), "--group is for reading a topic"),
-        (!is_topic.0 && args.state.is_some(), "--state is for reading a topic"),
+        (!reads_topic && args.group.is_some(), "--group is for reading a topic"),
+        (!reads_topic && args.state.is_some(), "--state is for reading a topic"),
         (
             args.group.is_some() && args.state.is_some() && !args.into.is_enabled(),
             "--state and --group both store the progress",
         ),
-        (is_topic.1 && args.into.is_enabled(), "--into is for standard output"),
-        (!is_topic.0 && args.until.is_some(), "--until is for reading a topic"),
-        (!is_topic.0 && args.stall_timeout.is_some(), "--stall-timeout is for reading a topic"),
-        (!is_topic.1 && args.eos, "--eos is for writing a topic"),
+        (writes_topic && args.into.is_enabled(), "--into is for standard output"),
+        (!reads_topic && args.until.is_some(), "--until is for reading a topic"),
+        (!reads_topic && args.stall_timeout.is_some(), "--stall-timeout is for reading a topic"),
+        (!writes_topic && args.eos, "--eos is for writing a topic"),
         (
-            is_topic.0 && args.eos && args.group.is_none(),
+            reads_topic && args.eos && args.group.is_none(),
             "--eos from a topic needs --group: offsets are part of the transaction",
         ),
-        (is_topic.0 && args.kcat, "--kcat is for reading standard input"),
-        (is_topic.0 && is_topic.1 && args.raw, "--raw is for standard input and output"),
-        (!is_topic.1 && !key_paths.is_empty(), "--key is for writing a topic"),
-        (!is_topic.1 && args.key_text.is_some(), "--key-text is for writing a topic"),
-        (!is_topic.1 && !args.headers.is_empty(), "--header is for writing a topic"),
+        (reads_topic && args.kcat, "--kcat is for reading standard input"),
+        (reads_topic && writes_topic && args.raw, "--raw is for standard input and output"),
+        (!writes_topic && !key_paths.is_empty(), "--key is for writing a topic"),
+        (!writes_topic && args.key_text.is_some(), "--key-text is for writing a topic"),
+        (!writes_topic && !args.headers.is_empty(), "--header is for writing a topic"),
         (
-            !is_topic.1 && matches!(args.reject, Some(RejectTarget::Topic(_))),
+            !writes_topic && matches!(args.reject, Some(RejectTarget::Topic(_))),
             "--reject topic:… is for writing a topic; a file holds them",
         ),
         (
-            is_topic.0 && args.row_input.is_given(),
+            reads_topic && args.row_input.is_given(),
             "the options for CSV and Parquet are for reading standard input",
         ),
-        (!is_topic.1 && args.encoding.is_given(), "--value-schema and --key-schema are for writing a topic"),
+        (
+            !writes_topic && args.encoding.is_given(),
+            "--value-schema and --key-schema are for writing a topic",
+        ),
         (from == to, "source and target are the same topic"),
         // librdkafka limits a message to 1000000000 bytes, including its framing.
         (args.max_bytes.bytes > 953 << 20, "--max-bytes: no message can be larger than 953MiB"),
     ];
+
     if let Some((_, reason)) = conflicts.iter().find(|(applies, _)| *applies) {
         return Err(Error::invalid("reading arguments", reason));
     }
@@ -210,11 +233,14 @@ fn check_conflicts(args: &Args, from: &Endpoint, to: &Endpoint, key_paths: &[Str
 
 /// Returns the key of the source table.
 fn source_key(key_paths: &[String]) -> cli::Result<Vec<String>> {
-    let columns =
-        std::env::var(SourceColumns::VARIABLE).ok().and_then(|text| SourceColumns::parse(&text).ok());
-    let columns = columns.unwrap_or_default();
+    let columns = match std::env::var(SourceColumns::VARIABLE) {
+        Ok(text) => SourceColumns::parse(&text).unwrap_or_default(),
+        Err(_) => SourceColumns::default(),
+    };
+
     // The batch may be waiting in front of a new snapshot.
-    topic_messages::check_source_key(&columns, key_paths, cli::accepts_gaps()).map(|()| columns.key)
+    topic_messages::check_source_key(&columns, key_paths, cli::accepts_gaps())?;
+    Ok(columns.key)
 }
 
 impl FromStr for Endpoint {
@@ -266,9 +292,11 @@ impl FromStr for StartPosition {
 /// Parses `ts:TIME` into milliseconds since the Unix epoch.
 fn parse_timestamp(text: &str) -> Option<i64> {
     let text = text.strip_prefix("ts:")?;
-    let time_ms =
-        values::time::parse_micros(text).map(|us| us.div_euclid(1000)).or_else(|| text.parse().ok());
-    time_ms.filter(|time_ms| *time_ms >= 0)
+    let time_ms = match values::time::parse_micros(text) {
+        Some(time_us) => time_us.div_euclid(1000),
+        None => text.parse().ok()?,
+    };
+    if time_ms >= 0 { Some(time_ms) } else { None }
 }
 
 /// The condition that ends the run (`--until`).
@@ -286,12 +314,18 @@ impl FromStr for Until {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parse_count = || text.parse().ok().map(Self::Count);
-        match text {
-            "end" => Ok(Self::End),
-            _ => parse_timestamp(text).map(Self::Timestamp).or_else(parse_count).ok_or_else(|| {
-                format!("`{text}` is not one of: end, a number of messages, ts:2026-01-01T00:00:00Z")
-            }),
+        if text == "end" {
+            return Ok(Self::End);
+        }
+        if let Some(time_ms) = parse_timestamp(text) {
+            return Ok(Self::Timestamp(time_ms));
+        }
+
+        match text.parse() {
+            Ok(count) => Ok(Self::Count(count)),
+            Err(_) => {
+                Err(format!("`{text}` is not one of: end, a number of messages, ts:2026-01-01T00:00:00Z"))
+            }
         }
     }
 }
@@ -329,12 +363,12 @@ impl FromStr for Rate {
     fn from_str(text: &str) -> Result<Self, String> {
         let invalid_rate = || format!("`{text}` is not a rate such as 1000/s or 2MiB/s");
         let amount = text.strip_suffix("/s").ok_or_else(invalid_rate)?;
-        let rate = match amount.parse() {
-            Ok(per_second) => Self { per_second, counts_bytes: false },
-            Err(_) => Self {
-                per_second: amount.parse::<Size>().map_err(|_| invalid_rate())?.bytes,
-                counts_bytes: true,
-            },
+
+        let rate = if let Ok(per_second) = amount.parse() {
+            Self { per_second, counts_bytes: false }
+        } else {
+            let size: Size = amount.parse().map_err(|_| invalid_rate())?;
+            Self { per_second: size.bytes, counts_bytes: true }
         };
         if rate.per_second == 0 { Err(invalid_rate()) } else { Ok(rate) }
     }

@@ -138,7 +138,8 @@
 
 // `Job` holds the validated options. `stdin` relays lines to a topic, and `topic` relays a topic to `Output`
 // (standard output or `--into`) or to `Target` (another topic). `format` converts between lines and messages,
-// `prepare` sets their keys and partitions, bad messages go to `Rejects`, and `Progress` holds the counts.
+// the crate `topic_messages` sets their keys and partitions, bad messages go to `Rejects`, and `Progress` holds
+// the counts.
 mod batch_marker;
 mod codec;
 mod format;
@@ -256,21 +257,23 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let document = args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let mut job = job::Job::from_args(args, document.as_ref())?;
-    let stop = StopSignal::on_signals()
-        .and_then(|stop| stop.with_deadline(job.deadline))
-        .context("catching signals")?;
-    let stop = Arc::new(stop);
+
+    let stop = StopSignal::on_signals().context("catching signals")?;
+    let stop = Arc::new(stop.with_deadline(job.deadline).context("catching signals")?);
     job.codec = codec::Codec::open(args, document.as_ref(), &job.to, &stop)?;
 
     let state = args.state.as_deref().map(State::open).transpose()?;
-    if let (Some(state), job::Endpoint::Topic(topic)) = (&state, &job.from) {
+    if let Some(state) = &state
+        && let job::Endpoint::Topic(topic) = &job.from
+    {
         state.require_topic(topic)?;
     }
-
     let into_spool = match &state {
         Some(state) => args.into.open(&state.path, &state.lock, &state.checkpoint, &stop)?,
         None => None,
     };
+
+    // A signal also shortens the waits for the brokers.
     let stop_signal = Arc::clone(&stop);
     job.connection = job.connection.with_stop_check(move || stop_signal.is_requested());
 
@@ -278,7 +281,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let run_result = match &job.from {
         job::Endpoint::Pipe => stdin::relay(&job, &stop, &mut progress),
         job::Endpoint::Topic(topic) => {
-            let mut output = Output { out, state, into_spool, line_buffer: (Vec::new(), 0) };
+            let mut output = Output::new(out, state, into_spool);
             let relay_result = topic::relay(&job, topic, &stop, &mut progress, &mut output);
             let delivery_result = output.finish(&stop, job.until.is_none());
             relay_result.and(delivery_result)
@@ -287,14 +290,22 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
     progress.log_summary();
     let metrics_written = args.metrics.write_families(&progress.metrics());
-    match run_result {
-        Ok(()) => metrics_written.map(|()| Answer::Yes),
-        Err(RelayError::Stopped(reason)) => {
+    if let Err(error) = run_result {
+        return report_early_end(error, &job.from);
+    }
+    metrics_written?;
+    Ok(Answer::Yes)
+}
+
+/// Converts the reason why a run ended early into its exit status.
+fn report_early_end(error: RelayError, from: &job::Endpoint) -> cli::Result {
+    match error {
+        RelayError::Stopped(reason) => {
             let reason = reason.unwrap_or_else(|| "interrupted".to_owned());
-            Err(cli::Error::unavailable(format!("reading {}", job.from), reason))
+            Err(cli::Error::unavailable(format!("reading {from}"), reason))
         }
-        Err(RelayError::Failed(error)) => Err(error),
-        Err(RelayError::Fenced(context)) => {
+        RelayError::Failed(error) => Err(error),
+        RelayError::Fenced(context) => {
             cli::warn_with_hint(
                 format!("{context}: fenced: another run with this --txn-id has taken over"),
                 "runs at the same time need different ids",

@@ -17,32 +17,37 @@ const SPOOL_CONTEXT: &str = "keeping messages for --into";
 
 /// The destination of lines: standard output, or the `--into` commands.
 pub(crate) struct Output<'a> {
-    pub(crate) out: &'a mut Out,
+    out: &'a mut Out,
     pub(crate) state: Option<State>,
     pub(crate) into_spool: Option<Spool>,
-    /// The lines buffered for `--into`, and their count.
-    pub(crate) line_buffer: (Vec<u8>, u64),
+    /// The lines buffered for `--into`.
+    line_buffer: Vec<u8>,
+    buffered_line_count: u64,
 }
 
-impl Output<'_> {
+impl<'a> Output<'a> {
+    pub(crate) fn new(out: &'a mut Out, state: Option<State>, into_spool: Option<Spool>) -> Self {
+        Self { out, state, into_spool, line_buffer: Vec::new(), buffered_line_count: 0 }
+    }
+
     #[inline]
     pub(crate) fn write_line(&mut self, line: &[u8]) -> Result<()> {
         if self.into_spool.is_none() {
             self.out.write_rows(line)?;
             return Ok(self.out.write_rows(b"\n")?);
         }
-        self.line_buffer.0.extend_from_slice(line);
-        self.line_buffer.0.push(b'\n');
-        self.line_buffer.1 += 1;
-        if self.line_buffer.0.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
+        self.line_buffer.extend_from_slice(line);
+        self.line_buffer.push(b'\n');
+        self.buffered_line_count += 1;
+        if self.line_buffer.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
     }
 
     /// Passes all buffered lines on, so that the reader does not wait for them.
     pub(crate) fn flush(&mut self) -> Result<()> {
         if let Some(into) = &mut self.into_spool {
-            into.write(&self.line_buffer.0, self.line_buffer.1).context(SPOOL_CONTEXT)?;
-            self.line_buffer.0.clear();
-            self.line_buffer.1 = 0;
+            into.write(&self.line_buffer, self.buffered_line_count).context(SPOOL_CONTEXT)?;
+            self.line_buffer.clear();
+            self.buffered_line_count = 0;
         }
         Ok(self.out.flush()?)
     }
@@ -56,7 +61,10 @@ impl Output<'_> {
     /// that exits are not delivered. In a group, neither are batches on this disk, which other members cannot see.
     pub(crate) fn confirm_delivery(&mut self, has_group: bool) -> Result<bool> {
         self.flush()?;
-        if let (true, Some(into), Some(state)) = (has_group, &mut self.into_spool, &self.state) {
+        if has_group
+            && let Some(into) = &mut self.into_spool
+            && let Some(state) = &self.state
+        {
             return Ok(into.drain(&state.checkpoint).context(SPOOL_CONTEXT)?);
         }
         Ok(self.into_spool.is_some() || self.out.wait_until_consumed()?)

@@ -8,6 +8,7 @@ use kafka::{
 };
 use topic_messages::{
     Delivery, InvalidMessage, PartitionerCheck, Partitioning, ProducerRecord, RecordPreparer, Settings,
+    consumer_loop,
 };
 
 use crate::codec::Codec;
@@ -103,7 +104,9 @@ impl Target {
             Ok(delivery) => delivery,
             Err(invalid) => return Ok(Some(invalid)),
         };
-        if let Some(check) = self.partitioner_check.take_if(|_| record.key.is_some()) {
+        if record.key.is_some()
+            && let Some(check) = self.partitioner_check.take()
+        {
             check.run(&self.topic, &self.context)?;
         }
 
@@ -171,10 +174,11 @@ impl Target {
         if !self.is_transactional {
             return Ok(());
         }
-        self.producer.begin()?;
+
         if let Some((next, group)) = offsets {
-            self.producer.send_offsets(next, group)?;
+            return consumer_loop::commit_transaction(&self.producer, next, group);
         }
+        self.producer.begin()?;
         self.producer.commit()
     }
 

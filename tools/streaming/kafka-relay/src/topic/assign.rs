@@ -4,27 +4,28 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use cli::Error;
-use kafka::TopicIdentity;
+use kafka::{Consumer, TopicIdentity, TopicPartition};
+use topic_messages::consumer_loop::GroupMember;
 
 use super::Relay;
 use super::lifecycle::{Assignment, CommitTimer};
 use super::partition::{self, Partition};
 use crate::format::LineFormat;
 use crate::job::{Endpoint, StartPosition};
-use crate::progress::{RelayError, Result, map_kafka_error};
+use crate::progress::{Result, map_kafka_error};
 use crate::state::State;
 
-type Offsets = BTreeMap<kafka::TopicPartition, i64>;
+type Offsets = BTreeMap<TopicPartition, i64>;
 
 impl Relay<'_, '_> {
     /// Starts reading these partitions. With a group they replace the assignment; without one they extend it.
-    pub(super) fn assign(&mut self, ids: &[kafka::TopicPartition]) -> Result<()> {
+    pub(super) fn assign(&mut self, consumer: &Consumer, ids: &[TopicPartition]) -> Result<()> {
         if self.assignment == Assignment::Initial {
             self.assignment = Assignment::Rebalancing;
-            self.warn_if_offsets_expired(ids)?;
+            self.warn_if_offsets_expired(consumer, ids)?;
         }
 
-        let (mut offsets, recreated_ids) = self.start_offsets(ids)?;
+        let (mut offsets, recreated_ids) = self.start_offsets(consumer, ids)?;
         if !recreated_ids.is_empty() {
             self.report_recreated(&recreated_ids)?;
         }
@@ -54,20 +55,20 @@ impl Relay<'_, '_> {
 
         self.assignment = Assignment::Active;
         self.last_activity_at = Instant::now();
-        self.consumer.assign(&offsets).map_err(map_kafka_error(&self.context))
+        consumer.assign(&offsets).map_err(map_kafka_error(&self.context))
     }
 
     /// Returns all partitions to the group. Pending messages are committed first, unless the partitions are
     /// already lost.
-    pub(super) fn revoke(&mut self) -> Result<()> {
-        if self.consumer.is_assignment_lost() {
-            self.abort_pending()?;
+    pub(super) fn revoke(&mut self, consumer: &Consumer) -> Result<()> {
+        if consumer.is_assignment_lost() {
+            self.abort()?;
         } else {
-            self.commit()?;
+            self.commit(consumer)?;
         }
         self.partitions.iter_mut().for_each(Partition::unassign);
         self.await_assignment();
-        self.consumer.unassign().map_err(map_kafka_error(&self.context))
+        consumer.unassign().map_err(map_kafka_error(&self.context))
     }
 
     /// Ends the current assignment, and gives the group a full `--stall-timeout` period to send the next one.
@@ -77,38 +78,36 @@ impl Relay<'_, '_> {
     }
 
     /// Adds the partitions that the topic has gained to the assignment of a consumer without a group.
-    pub(super) fn assign_new_partitions(&mut self) -> Result<()> {
+    pub(super) fn assign_new_partitions(&mut self, consumer: &Consumer) -> Result<()> {
         // A failed metadata request is ignored: the next interval retries it.
         let topic = self.cluster.topic(self.topic).ok();
         let partition_ids = topic.map_or_default(|topic| topic.topic_partitions());
         if partition_ids.len() <= self.partitions.len() {
             return Ok(());
         }
-        self.commit()?;
-        self.assign(&partition_ids[self.partitions.len()..])
+        self.commit(consumer)?;
+        self.assign(consumer, &partition_ids[self.partitions.len()..])
     }
 
     /// Warns if the group has no offsets although the destination topic has messages. The group is then
     /// either new, or was inactive for so long that Kafka has deleted its offsets.
-    fn warn_if_offsets_expired(&self, ids: &[kafka::TopicPartition]) -> Result<()> {
+    fn warn_if_offsets_expired(&self, consumer: &Consumer, ids: &[TopicPartition]) -> Result<()> {
         let (Some(group), Endpoint::Topic(to)) = (&self.job.group, &self.job.to) else { return Ok(()) };
-        let source_ids: Vec<_> =
-            self.partitions.iter().map(|partition| &partition.id).chain(ids).cloned().collect();
-        if self.job.start == StartPosition::Latest
-            || !self.consumer.committed(&source_ids).map_err(map_kafka_error(&self.context))?.is_empty()
-        {
+        if self.job.start == StartPosition::Latest {
             return Ok(());
         }
 
-        let target_ids =
-            self.cluster.wait_for_topic(to).map_err(map_kafka_error(&self.context))?.topic_partitions();
-        if self
-            .cluster
-            .end_offsets(&target_ids)
-            .map_err(map_kafka_error(&self.context))?
-            .values()
-            .any(|end| *end > 0)
-        {
+        let with_context = || map_kafka_error(&self.context);
+        let source_ids: Vec<_> =
+            self.partitions.iter().map(|partition| &partition.id).chain(ids).cloned().collect();
+        let committed_offsets = consumer.committed(&source_ids).map_err(with_context())?;
+        if !committed_offsets.is_empty() {
+            return Ok(());
+        }
+
+        let target_ids = self.cluster.wait_for_topic(to).map_err(with_context())?.topic_partitions();
+        let end_offsets = self.cluster.end_offsets(&target_ids).map_err(with_context())?;
+        if end_offsets.values().any(|end| *end > 0) {
             cli::warn_with_hint(
                 format!(
                     "{}: group {group} has no offsets, so it starts over, but {to} already has messages",
@@ -130,21 +129,17 @@ impl Relay<'_, '_> {
         Err(error.hint("run it again").into())
     }
 
-    /// Converts an error of the consumer, unless it is only the effect of a recreated topic.
-    #[cold]
-    pub(super) fn explain_poll_error(&self, error: kafka::Error) -> RelayError {
-        let is_offset_error = matches!(error, kafka::Error::OffsetOutOfRange(_));
-        let cause = if is_offset_error { self.require_same_topic().err() } else { None };
-        cause.unwrap_or_else(|| map_kafka_error(&self.context)(error))
-    }
-
     /// Returns the offsets that the group or the state file has for these partitions, and the partitions whose
     /// offsets belong to an earlier topic of this name.
-    fn stored_offsets(&self, ids: &[kafka::TopicPartition]) -> Result<(Offsets, Vec<kafka::TopicPartition>)> {
+    fn stored_offsets(
+        &self,
+        consumer: &Consumer,
+        ids: &[TopicPartition],
+    ) -> Result<(Offsets, Vec<TopicPartition>)> {
         let mut offsets = Offsets::new();
         let mut recreated_ids = Vec::new();
         if self.job.group.is_some() {
-            for (id, committed) in self.consumer.committed(ids).map_err(map_kafka_error(&self.context))? {
+            for (id, committed) in consumer.committed(ids).map_err(map_kafka_error(&self.context))? {
                 if self.identity.replaces(&TopicIdentity::from_metadata(&committed.metadata)) {
                     recreated_ids.push(id);
                 } else {
@@ -153,7 +148,7 @@ impl Relay<'_, '_> {
             }
         } else if let Some(State { checkpoint, .. }) = &self.output.state {
             let end_offsets = self.cluster.end_offsets(ids).map_err(map_kafka_error(&self.context))?;
-            let stored = |id: &kafka::TopicPartition| checkpoint.next.get(&id.to_string()).copied();
+            let stored = |id: &TopicPartition| checkpoint.next.get(&id.to_string()).copied();
 
             // Without IDs, a partition that ends before its stored offset gives a recreated topic away.
             let is_shorter = |(id, end): (_, &i64)| stored(id).is_some_and(|next| next > *end);
@@ -161,11 +156,13 @@ impl Relay<'_, '_> {
                 || checkpoint.topic.topic_id.is_none() && end_offsets.iter().any(is_shorter);
 
             for (id, end) in end_offsets {
-                match stored(&id) {
-                    _ if is_recreated => recreated_ids.push(id),
-                    // The same topic has lost messages, as after an unclean leader election.
-                    Some(next) if next > end => recreated_ids.push(id),
-                    next => offsets.extend(next.map(|next| (id, next))),
+                let next = stored(&id);
+                // The same topic may have lost messages, as after an unclean leader election.
+                let has_lost_messages = next.is_some_and(|next| next > end);
+                if is_recreated || has_lost_messages {
+                    recreated_ids.push(id);
+                } else if let Some(next) = next {
+                    offsets.insert(id, next);
                 }
             }
         }
@@ -175,7 +172,7 @@ impl Relay<'_, '_> {
 
     /// Reports that the stored offsets are not valid. Fails if the commands of `--into` get offsets: lake-sink
     /// and nosql-put would skip the new messages as known ones.
-    fn report_recreated(&self, ids: &[kafka::TopicPartition]) -> Result<()> {
+    fn report_recreated(&self, ids: &[TopicPartition]) -> Result<()> {
         let names: Vec<_> = ids.iter().map(ToString::to_string).collect();
         let reason = format!(
             "the stored offsets of {} are not valid: the topic was deleted and created again, or this is another cluster",
@@ -184,17 +181,16 @@ impl Relay<'_, '_> {
         let prints_offsets = self.target.is_none() && self.job.format != LineFormat::Raw;
         let message = format!("{}: {reason}; starting over", self.context);
 
-        match (prints_offsets, self.output.into_spool.is_some()) {
-            (true, true) => {
-                let hint = "the commands of --into would take its offsets for known ones; give them a new lake or table, and remove the --state";
-                return Err(Error::invalid(&self.context, reason).hint(hint).into());
-            }
-            (true, false) => {
-                cli::warn_with_hint(message, "a reader that skips known offsets needs a new lake or table");
-            }
-            (false, _) => cli::warn(message),
+        if prints_offsets && self.output.into_spool.is_some() {
+            let hint = "the commands of --into would take its offsets for known ones; give them a new lake or table, and remove the --state";
+            return Err(Error::invalid(&self.context, reason).hint(hint).into());
         }
 
+        if prints_offsets {
+            cli::warn_with_hint(message, "a reader that skips known offsets needs a new lake or table");
+        } else {
+            cli::warn(message);
+        }
         Ok(())
     }
 
@@ -203,10 +199,11 @@ impl Relay<'_, '_> {
     /// start over, because their topic was recreated.
     pub(super) fn start_offsets(
         &self,
-        ids: &[kafka::TopicPartition],
-    ) -> Result<(Offsets, Vec<kafka::TopicPartition>)> {
+        consumer: &Consumer,
+        ids: &[TopicPartition],
+    ) -> Result<(Offsets, Vec<TopicPartition>)> {
         let with_context = || map_kafka_error(&self.context);
-        let (mut offsets, recreated_ids) = self.stored_offsets(ids)?;
+        let (mut offsets, recreated_ids) = self.stored_offsets(consumer, ids)?;
 
         // All messages of a recreated topic are newer than those that were read.
         offsets.extend(self.cluster.start_offsets(&recreated_ids).map_err(with_context())?);
@@ -214,20 +211,19 @@ impl Relay<'_, '_> {
 
         // A partition that was added during the run holds only messages newer than the latest offsets at the
         // start, so it is read from its first message.
-        let is_added = |id: &kafka::TopicPartition| {
+        let is_added = |id: &TopicPartition| {
             let number = usize::try_from(id.partition).unwrap_or_default();
             self.job.start == StartPosition::Latest && number >= self.initial_partition_count
         };
         let (added_ids, original_ids): (Vec<_>, Vec<_>) = without_offset.partition(is_added);
         offsets.extend(self.cluster.start_offsets(&added_ids).map_err(with_context())?);
-        offsets.extend(
-            match self.job.start {
-                StartPosition::Earliest => self.cluster.start_offsets(&original_ids),
-                StartPosition::Latest => self.cluster.end_offsets(&original_ids),
-                StartPosition::Timestamp(time_ms) => self.cluster.offsets_for_time(&original_ids, time_ms),
-            }
-            .map_err(with_context())?,
-        );
+
+        let original_offsets = match self.job.start {
+            StartPosition::Earliest => self.cluster.start_offsets(&original_ids),
+            StartPosition::Latest => self.cluster.end_offsets(&original_ids),
+            StartPosition::Timestamp(time_ms) => self.cluster.offsets_for_time(&original_ids, time_ms),
+        };
+        offsets.extend(original_offsets.map_err(with_context())?);
         Ok((offsets, recreated_ids))
     }
 }

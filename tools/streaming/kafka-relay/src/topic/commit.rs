@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kafka::CommittedOffset;
+use kafka::{CommittedOffset, Consumer, TopicPartition};
+use topic_messages::consumer_loop::GroupMember;
 
 use super::Relay;
 use super::lifecycle::{CommitTimer, PendingCounts};
@@ -19,7 +20,8 @@ const MAX_TRANSACTION_AGE: Duration = Duration::from_secs(10);
 const IDLE_COMMIT_DELAY: Duration = Duration::from_secs(1);
 
 impl Relay<'_, '_> {
-    pub(super) fn is_commit_due(&self) -> bool {
+    /// Whether the time or the number of messages of `--commit-every` is reached.
+    pub(super) fn has_commit_interval_ended(&self) -> bool {
         let CommitTimer::Running(last_commit_at) = self.commit_timer else { return true };
         match self.job.commit_interval {
             CommitInterval::Time(interval) => last_commit_at.elapsed() >= interval,
@@ -36,63 +38,54 @@ impl Relay<'_, '_> {
 
     /// Whether the pending messages fill a commit or include the last one that `--until` asks for.
     pub(super) fn is_batch_full(&self) -> bool {
-        matches!(self.job.commit_interval, CommitInterval::Messages(count) if self.pending_counts.read_count >= count)
-            || self.has_reached_count()
+        let is_commit_full = match self.job.commit_interval {
+            CommitInterval::Messages(count) => self.pending_counts.read_count >= count,
+            CommitInterval::Time(_) => false,
+        };
+        is_commit_full || self.has_reached_count()
     }
 
     /// Delivers the pending messages and then commits their offsets. A transaction does both atomically.
-    pub(super) fn commit(&mut self) -> Result<()> {
+    pub(super) fn commit(&mut self, consumer: &Consumer) -> Result<()> {
         self.commit_timer = CommitTimer::start();
         if !self.partitions.iter().any(Partition::needs_commit) {
             return self.output.flush();
         }
 
         self.rejects.flush()?;
-        let metadata = self.identity.to_metadata();
-        let offsets = self
-            .partitions
-            .iter()
-            .filter(|partition| partition.needs_commit())
-            .map(|partition| {
-                (
-                    partition.id.clone(),
-                    CommittedOffset { offset: partition.next_offset, metadata: metadata.clone() },
-                )
-            })
-            .collect();
-
+        let offsets = self.uncommitted_offsets();
         let commit_result = match &mut self.target {
             Some(target) if self.job.txn_id.is_some() => {
-                let group = self.consumer.group_metadata().map_err(map_kafka_error(&self.context))?;
+                let group = consumer.group_metadata().map_err(map_kafka_error(&self.context))?;
                 target.commit(Some((&offsets, group)))
             }
-            Some(target) => target.commit(None).and_then(|()| self.commit_group_offsets(&offsets)),
+            Some(target) => target.commit(None).and_then(|()| self.commit_group_offsets(consumer, &offsets)),
             None => {
-                if !self.output.confirm_delivery(self.job.group.is_some())? {
+                let is_delivered = self.output.confirm_delivery(self.job.group.is_some())?;
+                if !is_delivered {
                     return Ok(());
                 }
-                self.commit_group_offsets(&offsets)
+                self.commit_group_offsets(consumer, &offsets)
             }
         };
 
         match commit_result {
-            Err(kafka::Error::Rebalanced) if self.job.txn_id.is_some() => return self.abort_pending(),
-            Err(kafka::Error::CoordinatorLost) => return self.restart_producer(),
+            Err(kafka::Error::Rebalanced) if self.job.txn_id.is_some() => return self.abort(),
+            Err(kafka::Error::CoordinatorLost) => return self.restart_transaction(consumer),
             // Without a transaction the written messages stay, and the partitions' new owners read them again.
             Ok(()) | Err(kafka::Error::Rebalanced) => {}
             Err(error) => {
-                return Err(map_kafka_error(
-                    self.target.as_ref().map_or(self.context.as_str(), Target::context),
-                )(error));
+                let context = self.target.as_ref().map_or(self.context.as_str(), Target::context);
+                return Err(map_kafka_error(context)(error));
             }
         }
 
         if self.job.group.is_none() {
-            self.output
-                .save_offsets(self.partitions.iter().map(Partition::position).collect(), &self.identity)?;
+            let positions = self.partitions.iter().map(Partition::position).collect();
+            self.output.save_offsets(positions, &self.identity)?;
         }
         if self.job.progress_group.is_some()
-            && let Err(error) = self.consumer.commit(&offsets)
+            && let Err(error) = consumer.commit(&offsets)
         {
             cli::warn(format!("publishing the progress: {error}"));
         }
@@ -101,15 +94,31 @@ impl Relay<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn commit_or_abort(&mut self) -> Result<()> {
-        self.commit().inspect_err(|_| self.try_abort())
+    pub(super) fn commit_or_abort(&mut self, consumer: &Consumer) -> Result<()> {
+        let commit_result = self.commit(consumer);
+        if commit_result.is_err() {
+            self.try_abort();
+        }
+        commit_result
+    }
+
+    /// Returns the next offset of each partition that has advanced since the last commit.
+    fn uncommitted_offsets(&self) -> BTreeMap<TopicPartition, CommittedOffset> {
+        let metadata = self.identity.to_metadata();
+        let mut offsets = BTreeMap::new();
+        for partition in self.partitions.iter().filter(|partition| partition.needs_commit()) {
+            let offset = CommittedOffset { offset: partition.next_offset, metadata: metadata.clone() };
+            offsets.insert(partition.id.clone(), offset);
+        }
+        offsets
     }
 
     fn commit_group_offsets(
         &self,
-        offsets: &BTreeMap<kafka::TopicPartition, CommittedOffset>,
+        consumer: &Consumer,
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
     ) -> kafka::Result<()> {
-        if self.job.group.is_some() { self.consumer.commit(offsets) } else { Ok(()) }
+        if self.job.group.is_some() { consumer.commit(offsets) } else { Ok(()) }
     }
 
     /// Adds the pending counts and offset ranges to the run's totals.
@@ -130,15 +139,6 @@ impl Relay<'_, '_> {
         }
     }
 
-    /// Aborts the transaction after the partitions were lost. Their new owners read the pending messages again.
-    pub(super) fn abort_pending(&mut self) -> Result<()> {
-        if let Some(target) = &mut self.target {
-            target.abort().map_err(map_kafka_error(target.context().to_owned()))?;
-        }
-        self.discard_pending();
-        Ok(())
-    }
-
     /// Aborts the transaction of a run that is already failing, and ignores a further error.
     pub(super) fn try_abort(&mut self) {
         if let Some(target) = &mut self.target {
@@ -149,21 +149,9 @@ impl Relay<'_, '_> {
     /// Discards all progress since the last commit, and unassigns every partition.
     pub(super) fn discard_pending(&mut self) {
         self.pending_counts = PendingCounts::default();
-        self.target.as_mut().map(Target::take_added_count);
-        self.partitions.iter_mut().for_each(Partition::abandon);
-    }
-
-    /// Recovers from a stuck transaction: a new producer aborts it, and its messages are read again.
-    fn restart_producer(&mut self) -> Result<()> {
-        let assigned_ids: Vec<_> = self.assigned_partitions().map(|partition| partition.id.clone()).collect();
-        self.discard_pending();
         if let Some(target) = &mut self.target {
-            target.reopen(self.job)?;
-            cli::verbose(format!(
-                "{}: no group coordinator within the time limit: starting again",
-                target.context()
-            ));
+            target.take_added_count();
         }
-        self.assign(&assigned_ids)
+        self.partitions.iter_mut().for_each(Partition::abandon);
     }
 }

@@ -1,6 +1,6 @@
-//! The consumer's assignment state, its timers and its uncommitted message counts.
+//! The consumer's assignment state, its commit timer and its uncommitted message counts.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// The state of the consumer's partition assignment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,27 +33,6 @@ pub(super) enum CommitTimer {
 impl CommitTimer {
     pub(super) fn start() -> Self {
         Self::Running(Instant::now())
-    }
-}
-
-/// A timer for a periodic request.
-pub(super) struct Interval {
-    period: Duration,
-    last_tick_at: Instant,
-}
-
-impl Interval {
-    pub(super) fn new(period: Duration) -> Self {
-        Self { period, last_tick_at: Instant::now() }
-    }
-
-    /// Returns whether a period has elapsed, and starts the next one if so.
-    pub(super) fn tick(&mut self) -> bool {
-        let has_elapsed = self.last_tick_at.elapsed() >= self.period;
-        if has_elapsed {
-            self.last_tick_at = Instant::now();
-        }
-        has_elapsed
     }
 }
 
