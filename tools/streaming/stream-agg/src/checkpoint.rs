@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cli::{BatchId, BatchState, Context, Error};
 use serde::{Deserialize, Serialize};
 
-use crate::run::Counts;
+use crate::counts::Counts;
 use crate::spill::SpillIndex;
 
 /// The JSON header of a checkpoint, stored before the engine's state.

@@ -172,6 +172,7 @@
 mod changes;
 mod checkpoint;
 mod combine;
+mod counts;
 mod fingerprint;
 mod input;
 mod job;
@@ -182,6 +183,7 @@ mod merge;
 mod parse;
 #[cfg(not(minimal_build))]
 mod partitions;
+mod result_row;
 mod run;
 #[cfg(not(minimal_build))]
 mod sender;
@@ -202,6 +204,7 @@ use cli::{Answer, Context, Out};
 use fault::FailureReason;
 use pipeline::{Size, Span};
 
+use crate::counts::Counts;
 use crate::side_output::{SideOutput, Topic};
 
 #[cfg(not(minimal_build))]
@@ -350,17 +353,18 @@ enum AtEof {
     Keep,
 }
 
-/// Returns the default for `--threads`: one for each processor, but at most four, since the aggregating
-/// thread cannot keep up with more.
-fn default_threads() -> NonZeroUsize {
-    let max_threads = const { NonZeroUsize::new(4).unwrap() };
-    std::thread::available_parallelism().map_or(NonZeroUsize::MIN, |processors| processors.min(max_threads))
-}
-
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Until {
     /// The current end of the topics.
     End,
+}
+
+/// Returns the default for `--threads`: one for each processor, but at most four, since the aggregating
+/// thread cannot keep up with more.
+fn default_threads() -> NonZeroUsize {
+    let max_threads = const { NonZeroUsize::new(4).unwrap() };
+    let processor_count = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
+    processor_count.min(max_threads)
 }
 
 fn main() -> ExitCode {
@@ -369,7 +373,8 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::from_args(args)?;
-    let mut counts = run::Counts::default();
+    let mut counts = Counts::default();
+
     #[cfg(not(minimal_build))]
     if let Some((topics, connection)) = topics::Topics::from_args(args)? {
         let run_result = kafka_run::run(&job, args, &topics, &connection, &mut counts);
@@ -386,19 +391,25 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 /// Reports the counts, and compares them with their limits.
 fn finish(
     args: &Args,
-    counts: &run::Counts,
+    counts: &Counts,
     late_output: Option<&SideOutput>,
     run_result: cli::Result,
 ) -> cli::Result {
     counts.log_summary(late_output);
     let metrics_written = args.metrics.write(&counts.metrics());
-    if run_result.and_then(|answer| metrics_written.map(|()| answer))? == Answer::No {
+
+    // A failure of the run matters more than one of the metrics.
+    let answer = run_result?;
+    metrics_written?;
+    if answer == Answer::No {
         return Ok(Answer::No);
     }
 
+    // By default, no late row may be dropped.
     let max_late = if late_output.is_some() { args.max_late } else { args.max_late.or(Some(0)) };
-    let exceeds = |count: u64, limit: Option<u64>| limit.is_some_and(|limit| count > limit);
-    Ok(Answer::from(!exceeds(counts.late, max_late) && !exceeds(counts.rejected, args.max_reject)))
+    let has_too_many_late = max_late.is_some_and(|max| counts.late > max);
+    let has_too_many_rejected = args.max_reject.is_some_and(|max| counts.rejected > max);
+    Ok(Answer::from(!has_too_many_late && !has_too_many_rejected))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Aggregates lines from a file or pipe, with optional checkpoints.
 
+use std::mem::DropGuard;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -10,86 +11,31 @@ use event_windows::{Engine, Row};
 use ndjson::{Line, LineBlock, LineReader};
 use process::StopSignal;
 use row_options::InvalidRow;
-use serde::{Deserialize, Serialize};
 
-use crate::checkpoint::{self, Checkpoint, Header};
+use crate::checkpoint::{self, Checkpoint, Header, SavedState};
 use crate::combine::{self, CombineBackoff, CombinedBlock};
+use crate::counts::Counts;
 use crate::input::{self, CheckpointedFile, Source};
 use crate::job::Job;
-use crate::parse::{Batch, KEY_SEPARATOR, RowError, RowEvent};
+use crate::parse::{Batch, RowError, RowEvent};
+use crate::result_row::write_row;
 use crate::side_output::SideOutput;
 use crate::spill::{Spill, SpillIndex};
 use crate::stage::{Outcome, Stage};
-use crate::worker_pool::{ShutdownGuard, WorkerPool};
-use crate::{Args, AtEof, changes, time};
+use crate::worker_pool::WorkerPool;
+use crate::{Args, AtEof, changes};
 
-/// The row counts of a run. `read` is the sum of the next five fields.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Counts {
-    pub(crate) read: u64,
-    pub(crate) aggregated: u64,
-    pub(crate) late: u64,
-    #[serde(default)]
-    pub(crate) duplicate: u64,
-    /// The number of change records that are no inserts.
-    #[serde(default)]
-    pub(crate) skipped: u64,
-    pub(crate) rejected: u64,
-    pub(crate) rows: u64,
-    /// The number of result rows for windows that were closed without waiting for an idle source.
-    #[serde(default)]
-    pub(crate) late_rows: u64,
-}
-
-impl Counts {
-    #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 7] {
-        [
-            ("stream_agg_in_total", "rows read", self.read as f64),
-            ("stream_agg_aggregated_total", "rows in at least one window", self.aggregated as f64),
-            ("stream_agg_late_total", "rows whose windows were all closed", self.late as f64),
-            ("stream_agg_duplicate_total", "rows that were there before", self.duplicate as f64),
-            ("stream_agg_skipped_total", "change records that are no inserts", self.skipped as f64),
-            ("stream_agg_rejected_total", "rows rejected", self.rejected as f64),
-            ("stream_agg_rows_total", "rows written", self.rows as f64),
-        ]
-    }
-
-    /// Logs the counts, as a warning if any row was late or rejected. `late_output` is the place that keeps late rows.
-    pub(crate) fn log_summary(&self, late_output: Option<&SideOutput>) {
-        let Self { read, aggregated, late, duplicate, skipped, rejected, late_rows, .. } = self;
-        let duplicates = if *duplicate > 0 { format!(" + {duplicate} duplicate") } else { String::new() };
-        let changes = if *skipped > 0 { format!(" + {skipped} skipped") } else { String::new() };
-        let message = format!(
-            "{read} in = {aggregated} aggregated + {late} late{duplicates}{changes} + {rejected} rejected"
-        );
-        let late_hint = match late_output {
-            Some(SideOutput::File(_)) => None,
-            Some(SideOutput::Topic(name)) => Some(format!("late rows are in the topic {name}")),
-            None => Some("late rows were dropped; keep them with --late FILE".to_owned()),
-        };
-
-        match &late_hint {
-            _ if late + skipped + rejected == 0 => cli::verbose(message),
-            Some(hint) if *late > 0 => cli::warn_with_hint(message, hint),
-            _ => cli::warn(message),
-        }
-
-        if let (1.., Some(hint)) = (late_rows, late_hint) {
-            let message =
-                format!("{late_rows} more rows came from a partition that windows had not waited for");
-            cli::warn_with_hint(message, hint);
-        }
-    }
-}
+/// The size above which buffered results are written.
+const OUTPUT_BUFFER_BYTES: usize = 64 << 10;
 
 /// Aggregates the whole input. Sets `counts` to the totals, including those of the runs that it resumes.
 pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) -> cli::Result<()> {
-    let stop = StopSignal::on_signals()
-        .and_then(|stop| stop.with_deadline(args.brokers.deadline()))
-        .context("catching signals")?;
+    let stop = StopSignal::on_signals().context("catching signals")?;
+    let stop = Arc::new(stop.with_deadline(args.brokers.deadline()).context("catching signals")?);
+
     let batch = if args.input == Input::Stdin { BatchId::current()? } else { None };
-    validate_checkpoint_args(args, batch.is_some())?;
+    let in_batch = batch.is_some();
+    validate_checkpoint_args(args, in_batch)?;
 
     let (checkpoint, saved_state) = match &args.checkpoint {
         Some(path) => {
@@ -98,32 +44,12 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         }
         None => (None, None),
     };
+    let input_file =
+        if checkpoint.is_some() && !in_batch { Some(CheckpointedFile::open(&args.input)?) } else { None };
 
-    let stop = Arc::new(stop);
-    let context = format!("reading {}", args.input);
-    let input_file = if checkpoint.is_some() && batch.is_none() {
-        Some(CheckpointedFile::open(&args.input)?)
-    } else {
-        None
-    };
-
-    let (mut header, stage) = match saved_state {
-        None => {
-            let engine = Engine::new(job.plan.clone()).invalid("reading arguments")?;
-            (Header { fingerprint: job.fingerprint.clone(), ..Header::default() }, Stage::new(job, engine))
-        }
-        Some((header, state)) => {
-            let context = "continuing from the checkpoint";
-            if header.fingerprint != job.fingerprint {
-                return Err(Error::invalid(context, "this checkpoint was written with other options")
-                    .hint("remove it to start over"));
-            }
-            (header, Stage::restore(job, &state).invalid(context)?)
-        }
-    };
-
+    let (mut header, stage) = start_or_resume(job, saved_state)?;
     *counts = header.counts;
-    if batch.is_some() {
+    if in_batch {
         // Each batch is a separate input.
         header.offset_bytes = 0;
         header.lines = 0;
@@ -142,31 +68,31 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
 
     // A resumed run has already checked the first rows for the expected fields.
     let lines = if header.lines == 0 { lines.with_name_checker(job.expected_fields.clone()) } else { lines };
-    let open_output =
-        |path: Option<&PathBuf>, bytes| path.map(|path| ResumableFile::open(path, bytes)).transpose();
+
     let mut aggregator = Aggregator {
         job,
         stage,
         combine_backoff: CombineBackoff::default(),
-        spill: open_spill(args, job, batch.is_some(), std::mem::take(&mut header.spilled))?,
+        spill: open_spill(args, job, in_batch, std::mem::take(&mut header.spilled))?,
         out,
         out_file: open_output(args.out.as_ref(), header.out_bytes)?,
         late_file: open_output(SideOutput::file(args.late.as_ref()), header.late_bytes)?,
         reject_file: open_output(SideOutput::file(args.reject.as_ref()), header.reject_bytes)?,
         input_file,
         stop: Arc::clone(&stop),
-        context,
+        context: format!("reading {}", args.input),
         counts: header.counts,
         output_buffer: String::new(),
         position: (header.offset_bytes, header.lines),
-        in_batch: batch.is_some(),
+        in_batch,
         header,
     };
 
     let pool = WorkerPool::new();
     let parse = |task| parse_task(job, task);
     let process_result = thread::scope(|scope| {
-        let _guard = ShutdownGuard(&pool);
+        // The scope waits for the workers, so they must end even after an error or a panic.
+        let _guard = DropGuard::new(&pool, WorkerPool::shut_down);
         for _ in 1..args.threads.get() {
             drop(scope.spawn(|| pool.run_worker(&parse)));
         }
@@ -179,22 +105,62 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     process_result.and(flush_result)
 }
 
-/// Rejects options with which open windows or written rows could not be recovered.
-fn validate_checkpoint_args(args: &Args, in_batch: bool) -> cli::Result<()> {
-    let reason = match (&args.checkpoint, in_batch) {
-        (Some(_), false) if args.out.is_none() => {
-            "--checkpoint needs --out: printed lines cannot be taken back"
-        }
-        (None, true) if args.at_eof != Some(AtEof::Flush) => "windows would end with every batch",
-        _ => return Ok(()),
+/// Returns the header and the stage of the checkpoint, or those of a first run.
+fn start_or_resume(job: &Job, saved_state: Option<SavedState>) -> cli::Result<(Header, Stage<'_>)> {
+    let Some((header, state)) = saved_state else {
+        let engine = Engine::new(job.plan.clone()).invalid("reading arguments")?;
+        let header = Header { fingerprint: job.fingerprint.clone(), ..Header::default() };
+        return Ok((header, Stage::new(job, engine)));
     };
 
-    let hint = if in_batch {
-        "keep them open with --checkpoint FILE, or end them with --at-eof flush"
-    } else {
-        "--out FILE"
-    };
-    Err(Error::invalid("reading arguments", reason).hint(hint))
+    let context = "continuing from the checkpoint";
+    if header.fingerprint != job.fingerprint {
+        return Err(Error::invalid(context, "this checkpoint was written with other options")
+            .hint("remove it to start over"));
+    }
+    let stage = Stage::restore(job, &state).invalid(context)?;
+    Ok((header, stage))
+}
+
+/// Rejects options with which open windows or written rows could not be recovered.
+fn validate_checkpoint_args(args: &Args, in_batch: bool) -> cli::Result<()> {
+    let context = "reading arguments";
+    let has_checkpoint = args.checkpoint.is_some();
+
+    if has_checkpoint && !in_batch && args.out.is_none() {
+        let reason = "--checkpoint needs --out: printed lines cannot be taken back";
+        return Err(Error::invalid(context, reason).hint("--out FILE"));
+    }
+    if !has_checkpoint && in_batch && args.at_eof != Some(AtEof::Flush) {
+        return Err(Error::invalid(context, "windows would end with every batch")
+            .hint("keep them open with --checkpoint FILE, or end them with --at-eof flush"));
+    }
+    Ok(())
+}
+
+/// Opens an output file, if there is one, and cuts it to the length that the checkpoint has.
+fn open_output(path: Option<&PathBuf>, length_bytes: u64) -> cli::Result<Option<ResumableFile>> {
+    let Some(path) = path else { return Ok(None) };
+    ResumableFile::open(path, length_bytes).map(Some)
+}
+
+/// Syncs an output file, and returns its length; 0 if there is no file.
+fn sync_output(file: Option<&mut ResumableFile>) -> cli::Result<u64> {
+    match file {
+        Some(file) => file.sync(),
+        None => Ok(0),
+    }
+}
+
+/// Appends a result to `rows`, unless the spill file has more of its window and takes it.
+#[inline]
+fn emit_row(row: &Row, job: &Job, spill: Option<&mut Spill>, rows: &mut String, row_count: &mut u64) {
+    if let Some(spill) = spill
+        && spill.hold_if_spilled(row)
+    {
+        return;
+    }
+    write_row(row, job, rows, row_count);
 }
 
 /// Opens the spill file if `--max-state` is set, with the windows that the checkpoint has spilled.
@@ -265,6 +231,7 @@ struct Aggregator<'a> {
 }
 
 impl Aggregator<'_> {
+    /// Reads the input in blocks, which the pool parses, and processes them in their order.
     fn process_all(
         &mut self,
         mut lines: LineReader<Source>,
@@ -276,21 +243,20 @@ impl Aggregator<'_> {
         let checkpoint_interval = Duration::from(args.checkpoint_every);
         // Workers need a reserve for the time in which this thread handles a block row by row.
         let max_in_flight = if args.threads.get() == 1 { 1 } else { 4 * args.threads.get() as u64 };
+        let interim_checkpoint = if self.in_batch { None } else { checkpoint };
+
         let mut last_checkpoint_at = Instant::now();
         let mut spare_tasks = Vec::new();
         let mut has_more = true;
         loop {
             if self.stop.is_requested() {
-                if !self.in_batch
-                    && let Some(checkpoint) = checkpoint
-                {
+                if let Some(checkpoint) = interim_checkpoint {
                     self.write_checkpoint(checkpoint, false)?;
                 }
                 return Err(Error::unavailable(&self.context, self.stop.reason()));
             }
 
-            if let Some(checkpoint) = checkpoint
-                && !self.in_batch
+            if let Some(checkpoint) = interim_checkpoint
                 && last_checkpoint_at.elapsed() >= checkpoint_interval
             {
                 self.write_checkpoint(checkpoint, false)?;
@@ -307,11 +273,11 @@ impl Aggregator<'_> {
             }
 
             let in_flight = pool.in_flight();
+            if in_flight == 0 && !has_more {
+                break;
+            }
             // Finish the pending blocks before blocking on more input.
-            if !has_more || in_flight >= max_in_flight || (in_flight > 0 && !lines.input().is_ready()) {
-                if in_flight == 0 {
-                    break;
-                }
+            if in_flight > 0 && (!has_more || in_flight >= max_in_flight || !lines.input().is_ready()) {
                 pool.run_one_or_wait(parse);
                 continue;
             }
@@ -336,50 +302,71 @@ impl Aggregator<'_> {
 
             // The current line is incomplete. Read line by line, so that an overlong line is discarded while
             // it is read.
-            while pool.in_flight() > 0 {
-                match pool.try_collect() {
-                    Some(mut task) => self.process_block(&mut task)?,
-                    None => pool.run_one_or_wait(parse),
-                }
-            }
+            self.finish_pending_blocks(pool, parse)?;
             while let Some(line) = lines.next_line() {
                 self.process_line(&line)?;
                 self.position = (lines.offset(), lines.line_count());
             }
         }
 
+        self.finish_input(&mut lines, args.at_eof, checkpoint)
+    }
+
+    fn finish_pending_blocks(
+        &mut self,
+        pool: &WorkerPool<ParseTask, ParseTask>,
+        parse: &impl Fn(ParseTask) -> ParseTask,
+    ) -> cli::Result<()> {
+        while pool.in_flight() > 0 {
+            match pool.try_collect() {
+                Some(mut task) => self.process_block(&mut task)?,
+                None => pool.run_one_or_wait(parse),
+            }
+        }
+        Ok(())
+    }
+
+    /// Closes or keeps the open windows at the end of the input, and writes the last checkpoint.
+    fn finish_input(
+        &mut self,
+        lines: &mut LineReader<Source>,
+        at_eof: Option<AtEof>,
+        checkpoint: Option<&Checkpoint>,
+    ) -> cli::Result<()> {
         cli::warn_missing_fields(lines.name_checker());
         self.stage.warn_of_future_rows();
-        let should_flush = args.at_eof != Some(AtEof::Keep) && (!self.in_batch || args.at_eof.is_some());
-        if (should_flush || self.in_batch)
-            && let Some(line) = lines.unterminated_line()
-        {
+
+        let should_flush = match at_eof {
+            Some(action) => action == AtEof::Flush,
+            None => !self.in_batch,
+        };
+        // In a file that may still grow, a line without its line feed is not complete.
+        let is_input_complete = should_flush || self.in_batch;
+        if is_input_complete && let Some(line) = lines.unterminated_line() {
             self.process_line(&line)?;
             self.position = (lines.offset(), lines.line_count());
         }
 
         if should_flush {
-            if let Some(spill) = &mut self.spill {
-                spill.spill_if_needed(&mut self.stage.engine, true)?;
-            }
-
-            let rows = &mut self.output_buffer;
-            let job = self.job;
-            let row_count = &mut self.counts.rows;
-            let spill = &mut self.spill;
-            self.stage.engine.finish(&mut |row| {
-                if !spill.as_mut().is_some_and(|spill| spill.hold_if_spilled(row)) {
-                    write_row(row, job, rows, row_count);
-                }
-            });
-            self.emit_spilled(i64::MAX)?;
+            self.close_all_windows()?;
         }
-
         self.flush()?;
-        match checkpoint {
-            Some(checkpoint) => self.write_checkpoint(checkpoint, should_flush),
-            None => Ok(()),
+
+        if let Some(checkpoint) = checkpoint {
+            self.write_checkpoint(checkpoint, should_flush)?;
         }
+        Ok(())
+    }
+
+    fn close_all_windows(&mut self) -> cli::Result<()> {
+        if let Some(spill) = &mut self.spill {
+            spill.spill_if_needed(&mut self.stage.engine, true)?;
+        }
+
+        self.stage.engine.finish(&mut |row| {
+            emit_row(row, self.job, self.spill.as_mut(), &mut self.output_buffer, &mut self.counts.rows);
+        });
+        self.emit_spilled(i64::MAX)
     }
 
     /// Parses and processes a single line outside a block.
@@ -408,7 +395,8 @@ impl Aggregator<'_> {
             self.combine_backoff.record(false);
         }
         for event in &batch.events {
-            self.process_event(batch, event.result.as_ref().map_err(|error| &**error), &event.line(block))?;
+            let parsed = event.result.as_ref().map_err(|error| &**error);
+            self.process_event(batch, parsed, &event.line(block))?;
         }
 
         self.position = block.end_position(batch.line_count as u64);
@@ -426,7 +414,7 @@ impl Aggregator<'_> {
         let mut write_result = Ok(());
         let merge_result = spill.close_windows(&job.plan, watermark_us, &mut |row| {
             write_row(row, job, &mut self.output_buffer, &mut self.counts.rows);
-            if self.output_buffer.len() > 64 << 10 && write_result.is_ok() {
+            if self.output_buffer.len() > OUTPUT_BUFFER_BYTES && write_result.is_ok() {
                 write_result = self.write_buffered_rows();
             }
         });
@@ -442,31 +430,8 @@ impl Aggregator<'_> {
         line: &Line,
     ) -> cli::Result<()> {
         self.counts.read += 1;
-        let rows = &mut self.output_buffer;
-        let job = self.job;
-        let row_count = &mut self.counts.rows;
-        let spill = &mut self.spill;
-        let mut sink = |row: &Row| {
-            if !spill.as_mut().is_some_and(|spill| spill.hold_if_spilled(row)) {
-                write_row(row, job, rows, row_count);
-            }
-        };
-
-        let outcome = event.map(|event| {
-            let partition_index = self.stage.event_partition_index(batch, event);
-            self.stage.process(partition_index, batch, event, line.bytes, event.time_us, &mut sink)
-        });
-        match outcome {
-            Ok(Ok(Outcome::Counted)) => self.counts.aggregated += 1,
-            Ok(Ok(Outcome::Duplicate)) => self.counts.duplicate += 1,
-            Ok(Ok(Outcome::Late)) => {
-                self.counts.late += 1;
-                if let Some(late) = &mut self.late_file {
-                    late.write(line.bytes)?;
-                    late.write(b"\n")?;
-                }
-            }
-            Ok(Err(error)) => self.reject_line(line, &error)?,
+        match event {
+            Ok(event) => self.aggregate(batch, event, line)?,
             Err(error) => self.reject_line(line, error)?,
         }
 
@@ -474,9 +439,34 @@ impl Aggregator<'_> {
         if self.spill.as_ref().is_some_and(|spill| spill.has_closed_window(watermark_us)) {
             self.emit_spilled(watermark_us)?;
         }
-        if self.output_buffer.len() > 64 << 10 { self.write_buffered_rows() } else { Ok(()) }
+        if self.output_buffer.len() > OUTPUT_BUFFER_BYTES { self.write_buffered_rows() } else { Ok(()) }
     }
 
+    /// Passes an event through the stage, and counts its outcome.
+    #[inline]
+    fn aggregate(&mut self, batch: &Batch, event: &RowEvent, line: &Line) -> cli::Result<()> {
+        let mut sink = |row: &Row| {
+            emit_row(row, self.job, self.spill.as_mut(), &mut self.output_buffer, &mut self.counts.rows);
+        };
+        let partition_index = self.stage.event_partition_index(batch, event);
+        let outcome = self.stage.process(partition_index, batch, event, line.bytes, event.time_us, &mut sink);
+
+        match outcome {
+            Ok(Outcome::Counted) => self.counts.aggregated += 1,
+            Ok(Outcome::Duplicate) => self.counts.duplicate += 1,
+            Ok(Outcome::Late) => {
+                self.counts.late += 1;
+                if let Some(late) = &mut self.late_file {
+                    late.write(line.bytes)?;
+                    late.write(b"\n")?;
+                }
+            }
+            Err(error) => self.reject_line(line, &error)?,
+        }
+        Ok(())
+    }
+
+    /// Skips or rejects a line that cannot be aggregated, or fails. The line has already been counted as read.
     #[cold]
     fn reject_line(&mut self, line: &Line, error: &RowError) -> cli::Result<()> {
         if let Some(InvalidRow { reason, text }) = InvalidRow::from_line(line.bytes)
@@ -509,8 +499,8 @@ impl Aggregator<'_> {
             return Err(Error::invalid(context(), error).hint("--reject FILE keeps bad rows and continues"));
         };
 
-        let mut json =
-            serde_json::to_vec(&crate::parse::reject_record(line, error)).invalid("writing a record")?;
+        let record = crate::parse::reject_record(line, error);
+        let mut json = serde_json::to_vec(&record).invalid("writing a record")?;
         json.push(b'\n');
         reject.write(&json)
     }
@@ -535,14 +525,15 @@ impl Aggregator<'_> {
     /// Syncs the outputs, and then writes the checkpoint that records their lengths.
     fn write_checkpoint(&mut self, checkpoint: &Checkpoint, done: bool) -> cli::Result<()> {
         self.write_buffered_rows()?;
-        let sync = |file: &mut Option<ResumableFile>| file.as_mut().map_or(Ok(0), ResumableFile::sync);
-        let out_bytes = sync(&mut self.out_file)?;
-        let late_bytes = sync(&mut self.late_file)?;
-        let reject_bytes = sync(&mut self.reject_file)?;
+        let out_bytes = sync_output(self.out_file.as_mut())?;
+        let late_bytes = sync_output(self.late_file.as_mut())?;
+        let reject_bytes = sync_output(self.reject_file.as_mut())?;
+        let spill_index = match &mut self.spill {
+            Some(spill) => spill.checkpoint(&mut self.stage.engine)?,
+            None => SpillIndex::default(),
+        };
+
         let (offset_bytes, lines) = self.position;
-        let engine = &mut self.stage.engine;
-        let spill_index =
-            self.spill.as_mut().map(|spill| spill.checkpoint(engine)).transpose()?.unwrap_or_default();
         self.header = Header {
             offset_bytes,
             lines,
@@ -560,48 +551,13 @@ impl Aggregator<'_> {
         }
 
         checkpoint.write(&self.header, &self.stage.save())?;
+
         // The state from before a batch needs its ranges of the spill file until the next batch arrives.
-        self.spill.as_mut().filter(|_| !self.in_batch).map_or(Ok(()), Spill::deallocate_obsolete)
+        if !self.in_batch
+            && let Some(spill) = &mut self.spill
+        {
+            spill.deallocate_obsolete()?;
+        }
+        Ok(())
     }
-}
-
-/// Appends a result's message key: its window start and key fields. Revisions of a result share this key.
-pub(crate) fn write_row_key(row: &Row, job: &Job, key: &mut String) {
-    key.push_str("{\"window_start\":\"");
-    time::write_rfc3339(row.start_us, key);
-    key.push('"');
-    let key_values = row.key.split(|byte| *byte == KEY_SEPARATOR);
-    for (name, value) in job.key_names.iter().zip(key_values) {
-        write_field(key, name, &String::from_utf8_lossy(value));
-    }
-    key.push('}');
-}
-
-/// Appends a result row as a line of JSON, and increments `row_count`.
-pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, row_count: &mut u64) {
-    *row_count += 1;
-    rows.push_str("{\"window_start\":\"");
-    time::write_rfc3339(row.start_us, rows);
-    rows.push_str("\",\"window_end\":\"");
-    time::write_rfc3339(row.end_us, rows);
-    rows.push('"');
-
-    let key_values = row.key.split(|byte| *byte == KEY_SEPARATOR);
-    for (name, value) in job.key_names.iter().zip(key_values) {
-        write_field(rows, name, &String::from_utf8_lossy(value));
-    }
-    for (name, value) in job.aggregate_names.iter().zip(row.values()) {
-        write_field(rows, name, &value);
-    }
-
-    write_field(rows, "\"rev\"", &row.revision.to_string());
-    write_field(rows, "\"final\"", if row.is_final { "true" } else { "false" });
-    rows.push_str("}\n");
-}
-
-fn write_field(rows: &mut String, name: &str, value: &str) {
-    rows.push(',');
-    rows.push_str(name);
-    rows.push(':');
-    rows.push_str(value);
 }

@@ -12,7 +12,7 @@ use streaming_records::{DroppedRows, Marks, WindowProgress};
 use crate::job::Job;
 use crate::merge::PartsMessage;
 use crate::parse::MAX_LINE_BYTES;
-use crate::run::{write_row, write_row_key};
+use crate::result_row::{write_row, write_row_key};
 use crate::topics::Topics;
 
 /// The maximum size of a produced message: a snapshot chunk or a row.

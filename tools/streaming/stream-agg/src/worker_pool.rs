@@ -86,26 +86,23 @@ impl<T, R> WorkerPool<T, R> {
         self.state_changed.notify_all();
     }
 
-    fn state(&self) -> MutexGuard<'_, State<T, R>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Shuts the pool down when dropped, including on an error or a panic.
-pub(crate) struct ShutdownGuard<'a, T, R>(pub(crate) &'a WorkerPool<T, R>);
-
-impl<T, R> Drop for ShutdownGuard<'_, T, R> {
-    fn drop(&mut self) {
-        let mut state = self.0.state();
+    /// Discards the queued tasks, and ends the workers.
+    pub(crate) fn shut_down(&self) {
+        let mut state = self.state();
         state.is_shut_down = true;
         state.queue.clear();
-        self.0.state_changed.notify_all();
+        self.state_changed.notify_all();
+    }
+
+    fn state(&self) -> MutexGuard<'_, State<T, R>> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::mem::DropGuard;
     use std::thread;
 
     #[test]
@@ -120,7 +117,7 @@ mod tests {
         };
 
         let results = thread::scope(|scope| {
-            let _guard = ShutdownGuard(&pool);
+            let _guard = DropGuard::new(&pool, WorkerPool::shut_down);
             for _ in 0..3 {
                 drop(scope.spawn(|| pool.run_worker(&work)));
             }
