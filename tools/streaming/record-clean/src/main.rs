@@ -135,23 +135,25 @@
 //! A row is at most 16 MiB long, and has at most 4096 fields, with unique names. Without `--kafka`, `dedupe` forgets its
 //! keys at the end of the run; in `db-extract --into`, each batch is a run.
 
+mod clock;
+mod reject_limit;
+mod report;
 mod runner;
 #[cfg(not(minimal_build))]
 mod topics;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::str::FromStr;
 
 use clap::Parser;
 use cleaner::{Cleaner, Counts};
 use cli::{Answer, Context, Error, Input, MetricsArgs, Out};
 use jiff::Timestamp;
-use jiff::tz::Offset;
 use pipeline::clean::{FieldPath, Rule};
 use pipeline::{Pipeline, SecretRef, Transform};
 use streaming_records::SourceColumns;
 
+use crate::reject_limit::RejectLimit;
 use crate::runner::Runner;
 
 #[derive(Debug, Parser)]
@@ -203,45 +205,6 @@ struct Args {
     brokers: kafka_options::BrokerArgs,
 }
 
-impl Args {
-    fn now(&self) -> jiff::civil::DateTime {
-        Offset::UTC.to_datetime(self.now.unwrap_or_else(Timestamp::now))
-    }
-}
-
-/// The value of `--max-reject`: a number of rows, or a percentage of the input.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum RejectLimit {
-    Rows(u64),
-    Percent(f64),
-}
-
-impl FromStr for RejectLimit {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let syntax_error = || format!("`{text}` is neither a number of rows nor a share such as 0.5%");
-        match text.strip_suffix('%') {
-            Some(share) => match share.parse() {
-                Ok(share) if (0.0..=100.0).contains(&share) => Ok(Self::Percent(share)),
-                _ => Err(syntax_error()),
-            },
-            None => text.parse().map(Self::Rows).map_err(|_| syntax_error()),
-        }
-    }
-}
-
-impl RejectLimit {
-    fn allows(self, counts: &Counts) -> bool {
-        match self {
-            Self::Rows(max) => counts.rejected_rows <= max,
-            // The counts convert to `f64` exactly up to 2^53 rows.
-            #[expect(clippy::cast_precision_loss, reason = "2^53 rows are enough")]
-            Self::Percent(max) => counts.rejected_rows as f64 * 100.0 <= max * counts.rows_read as f64,
-        }
-    }
-}
-
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
@@ -249,6 +212,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let document = args.pipeline.as_ref().map(pipeline_options::read).transpose()?;
     let rules = load_rules(args, document.as_ref())?;
+
     if rules.iter().any(|rule| matches!(rule, Rule::Jq(_))) {
         // A jq expression may recurse deeper than the main thread's stack allows.
         return jq::with_large_stack(|| clean_input(args, document.as_ref(), &rules, out))
@@ -261,48 +225,61 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: &[Rule], out: &m
     let cleaner = build_cleaner(args, document, rules)?;
 
     let mut counts = Counts::default();
-    let clean_result = match document {
-        #[cfg(not(minimal_build))]
-        Some(document) if args.kafka => topics::run(args, document, cleaner, &mut counts),
-        #[cfg(minimal_build)]
-        Some(_) if args.kafka => {
-            Err(fault::FailureReason::not_in_minimal_build("Kafka")).context("reading arguments")
-        }
-        _ => {
-            let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
-            let mut runner = Runner::new(&args.rows, cleaner, rejects, out)?;
-            runner.redacts_rejects = args.redact;
-            let result = runner.clean_all(&args.rows, &args.row_input);
-            counts = runner.counts();
-            result.map(|()| Answer::Yes)
-        }
+    let clean_result = if args.kafka
+        && let Some(document) = document
+    {
+        clean_topic(args, document, cleaner, &mut counts)
+    } else {
+        let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
+        let mut runner = Runner::new(&args.rows, cleaner, rejects, out)?;
+        runner.redacts_rejects = args.redact;
+
+        let result = runner.clean_all(&args.rows, &args.row_input);
+        counts = runner.counts();
+        result.map(|()| Answer::Yes)
     };
 
-    if counts.rows_written == counts.rows_read {
-        cli::verbose(counts.to_string());
-    } else {
-        cli::info(counts.to_string());
-    }
-
-    write_metrics(&args.metrics, &counts)?;
+    // A run that has failed reports its counts too.
+    report::log_counts(&counts);
+    report::write_metrics(&args.metrics, &counts)?;
     let answer = clean_result?;
 
-    let Some(limit) = args.max_reject.filter(|limit| !limit.allows(&counts)) else { return Ok(answer) };
-    let max = match limit {
-        RejectLimit::Rows(max) => max.to_string(),
-        RejectLimit::Percent(max) => format!("{max}%"),
+    if let Some(limit) = args.max_reject
+        && !limit.allows(&counts)
+    {
+        cli::warn(format!(
+            "{} of {} rows were rejected, more than {limit}",
+            counts.rejected_rows, counts.rows_read
+        ));
+        return Ok(Answer::No);
+    }
+    Ok(answer)
+}
+
+#[cfg(not(minimal_build))]
+fn clean_topic(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &mut Counts) -> cli::Result {
+    let Some(step) = transform(args, pipeline) else {
+        return Err(Error::invalid("reading arguments", "--kafka needs a step of `transforms`"));
     };
-    cli::warn(format!(
-        "{} of {} rows were rejected, more than {max}",
-        counts.rejected_rows, counts.rows_read
-    ));
-    Ok(Answer::No)
+
+    let options = topics::Options {
+        brokers: &args.brokers,
+        metrics: &args.metrics,
+        fixed_time: args.now,
+        is_continuous: args.until.is_none(),
+    };
+    topics::run(pipeline, step, &options, cleaner, counts)
+}
+
+#[cfg(minimal_build)]
+fn clean_topic(_: &Args, _: &Pipeline, _: Cleaner, _: &mut Counts) -> cli::Result {
+    Err(fault::FailureReason::not_in_minimal_build("Kafka")).context("reading arguments")
 }
 
 fn build_cleaner(args: &Args, document: Option<&Pipeline>, rules: &[Rule]) -> cli::Result<Cleaner> {
     let mut cleaner = Cleaner::new(rules, &cli::read_secret_bytes)?;
-    cleaner.set_now(args.now());
-    log_warnings(&mut cleaner);
+    cleaner.set_now(clock::now(args.now));
+    report::log_warnings(&mut cleaner);
 
     if let Ok(text) = std::env::var(SourceColumns::VARIABLE)
         && let Ok(columns) = SourceColumns::parse(&text)
@@ -317,15 +294,6 @@ fn build_cleaner(args: &Args, document: Option<&Pipeline>, rules: &[Rule]) -> cl
     Ok(cleaner)
 }
 
-fn log_warnings(cleaner: &mut Cleaner) {
-    for warning in cleaner.take_warnings() {
-        match warning.hint {
-            Some(hint) => cli::warn_with_hint(warning.message, hint),
-            None => cli::warn(warning.message),
-        }
-    }
-}
-
 /// Returns the step of `--step`, if it is a transform.
 fn transform<'a>(args: &Args, pipeline: &'a Pipeline) -> Option<&'a Transform> {
     pipeline.transforms.iter().find(|step| Some(&step.name) == args.step.as_ref())
@@ -334,80 +302,80 @@ fn transform<'a>(args: &Args, pipeline: &'a Pipeline) -> Option<&'a Transform> {
 /// Returns the key of the topic that the step reads, if it is a transform.
 fn input_key(args: &Args, pipeline: Option<&Pipeline>) -> Vec<FieldPath> {
     let Some(pipeline) = pipeline else { return Vec::new() };
-    let topic = transform(args, pipeline).and_then(|step| pipeline.topics.get(&step.from));
-    topic.iter().flat_map(|topic| &topic.key).filter_map(|name| name.parse().ok()).collect()
+    let Some(step) = transform(args, pipeline) else { return Vec::new() };
+    let Some(topic) = pipeline.topics.get(&step.from) else { return Vec::new() };
+    topic.key.iter().filter_map(|name| name.parse().ok()).collect()
 }
 
 /// Returns the rules of the pipeline document, then those of `--rule`, then the JSON Schema checks.
 fn load_rules(args: &Args, pipeline: Option<&Pipeline>) -> cli::Result<Vec<Rule>> {
     let mut rules = Vec::new();
-    let mut schema = None;
-    if let (Some(document), Some(pipeline), Some(step)) = (&args.pipeline, pipeline, &args.step) {
-        let sources = pipeline.sources.iter().map(|step| (&*step.name, &step.clean, &step.to));
-        let steps =
-            sources.chain(pipeline.transforms.iter().map(|step| (&*step.name, &step.clean, &step.to)));
-        let (_, clean, to) = steps.clone().find(|(name, ..)| name == step).ok_or_else(|| {
-            Error::invalid(format!("reading {document}"), format!("no source named {step}"))
-                .hint(format!("there are: {}", steps.map(|(name, ..)| name).collect::<Vec<_>>().join(", ")))
-        })?;
-        rules.clone_from(clean);
+    let mut topic_schema = None;
+    if let Some(pipeline) = pipeline
+        && let Some(file) = &args.pipeline
+        && let Some(name) = &args.step
+    {
+        let step = find_step(pipeline, file, name)?;
+        rules = step.rules.to_vec();
         // The schema of an Avro or Protobuf topic is checked when the rows are encoded.
-        let topic = pipeline.topics.get(to).filter(|topic| topic.format == pipeline::ValueFormat::Json);
-        schema = topic.and_then(|topic| topic.schema.clone());
+        if let Some(topic) = pipeline.topics.get(step.output_topic)
+            && topic.format == pipeline::ValueFormat::Json
+        {
+            topic_schema.clone_from(&topic.schema);
+        }
     }
 
     for rule_text in &args.rules {
-        let parsed_rules = pipeline::clean::parse(rule_text);
-        rules.extend(
-            parsed_rules
-                .map_err(|problems| Error::invalid_all(format!("reading --rule '{rule_text}'"), problems))?,
-        );
+        let parsed_rules = pipeline::clean::parse(rule_text)
+            .map_err(|problems| Error::invalid_all(format!("reading --rule '{rule_text}'"), problems))?;
+        rules.extend(parsed_rules);
     }
 
-    rules.extend(schema.into_iter().chain(args.json_schema.clone()).map(Rule::Schema));
+    rules.extend(topic_schema.map(Rule::Schema));
+    rules.extend(args.json_schema.clone().map(Rule::Schema));
 
-    for rule in &mut rules {
+    fill_hash_keys(&mut rules, args.key_file.as_deref())?;
+    Ok(rules)
+}
+
+/// A source or a transform of the document.
+#[derive(Clone, Copy)]
+struct Step<'a> {
+    name: &'a str,
+    rules: &'a [Rule],
+    output_topic: &'a str,
+}
+
+fn find_step<'a>(pipeline: &'a Pipeline, file: &Input, name: &str) -> cli::Result<Step<'a>> {
+    let mut steps = Vec::new();
+    for source in &pipeline.sources {
+        steps.push(Step { name: &source.name, rules: &source.clean, output_topic: &source.to });
+    }
+    for transform in &pipeline.transforms {
+        steps.push(Step { name: &transform.name, rules: &transform.clean, output_topic: &transform.to });
+    }
+
+    if let Some(step) = steps.iter().find(|step| step.name == name) {
+        return Ok(*step);
+    }
+
+    let names: Vec<_> = steps.iter().map(|step| step.name).collect();
+    Err(Error::invalid(format!("reading {file}"), format!("no source named {name}"))
+        .hint(format!("there are: {}", names.join(", "))))
+}
+
+/// Gives the key of `--key-file` to the `hash` rules that name none.
+fn fill_hash_keys(rules: &mut [Rule], key_file: Option<&Path>) -> cli::Result<()> {
+    for rule in rules {
         if let Rule::Hash(hash) = rule
             && hash.key.is_none()
         {
-            let Some(key_file) = &args.key_file else {
+            let Some(key_file) = key_file else {
                 return Err(Error::invalid("reading rules", "hashing needs a key").hint("--key-file FILE"));
             };
             hash.key = Some(SecretRef::File(key_file.display().to_string()));
         }
     }
 
-    Ok(rules)
-}
-
-fn write_metrics(metrics: &MetricsArgs, counts: &Counts) -> cli::Result<()> {
-    #[expect(clippy::cast_precision_loss, reason = "2^53 rows are enough")]
-    let to_f64 = |count: u64| count as f64;
-    metrics.write(&[
-        ("record_clean_in_total", "Rows read.", to_f64(counts.rows_read)),
-        ("record_clean_out_total", "Rows printed.", to_f64(counts.rows_written)),
-        (
-            "record_clean_filtered_total",
-            "Rows taken out by discard, purge, dedupe, jq.",
-            to_f64(counts.filtered_rows),
-        ),
-        ("record_clean_rejected_total", "Rows that broke a rule.", to_f64(counts.rejected_rows)),
-    ])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parses_a_reject_limit_as_count_or_percentage() {
-        let counts = Counts { rows_read: 200, rows_written: 198, filtered_rows: 0, rejected_rows: 2 };
-        for (limit, is_allowed) in [("2", true), ("1", false), ("1%", true), ("0.99%", false), ("100%", true)]
-        {
-            assert_eq!(limit.parse::<RejectLimit>().unwrap().allows(&counts), is_allowed, "{limit}");
-        }
-        for invalid in ["", "%", "-1", "101%", "1.5", "NaN%"] {
-            assert!(invalid.parse::<RejectLimit>().is_err(), "{invalid}");
-        }
-    }
+    Ok(())
 }

@@ -9,6 +9,8 @@ use ndjson::{Line, LineReader};
 use process::StopSignal;
 use row_options::{InvalidRow, RowInputArgs};
 
+use crate::report;
+
 /// Limits on how much output is held back, and for how long, while a mask has not matched yet.
 const MAX_HELD_BYTES: usize = 64 << 20;
 const HOLD_TIMEOUT: Duration = Duration::from_secs(2);
@@ -73,7 +75,7 @@ impl<'a> Runner<'a> {
         read_result?;
 
         self.lines.finish()?;
-        crate::log_warnings(self.lines.cleaner_mut());
+        report::log_warnings(self.lines.cleaner_mut());
         Ok(())
     }
 
@@ -128,7 +130,7 @@ impl<'a> Runner<'a> {
         }
 
         self.unmatched_since = None;
-        crate::log_warnings(self.lines.cleaner_mut());
+        report::log_warnings(self.lines.cleaner_mut());
 
         let write_result = self.out.write_rows(&self.cleaned.lines);
         if let Some(rejects) = &mut self.rejects {

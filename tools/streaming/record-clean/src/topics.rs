@@ -1,5 +1,9 @@
 //! Runs a transform: cleans the messages of one topic into another, exactly once.
+//!
+//! A [`Transformer`] cleans the messages of a batch, and commits them. [`handler`] runs it in the [`consumer_loop`],
+//! and [`resume`] finds where the last run has ended.
 
+mod handler;
 mod resume;
 
 use std::collections::BTreeMap;
@@ -9,29 +13,36 @@ use std::time::{Duration, Instant};
 use cleaner::{
     Cleaner, Counts, InputMessage, MAX_LINE_BYTES, MessageCleaner, Outcome, OutputMessage, Violation,
 };
-use cli::{Answer, Context, Error};
+use cli::{Context, MetricsArgs};
+use jiff::Timestamp;
 use kafka::{
-    CommittedOffset, Consumer, Event, Isolation, Message, OutgoingMessage, Partitioner, Producer,
-    TopicPartition,
+    CommittedOffset, Consumer, Isolation, Message, OutgoingMessage, Partitioner, Producer, TopicPartition,
 };
 use pipeline::{Pipeline, Transform};
 use process::StopSignal;
 use streaming_records::{DroppedRows, LastCommit, WindowProgress};
+use topic_messages::consumer_loop;
 
+use self::handler::TransformRun;
 use self::resume::{History, Position};
-use crate::Args;
 
-const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
-/// Kafka forgets the offsets of a group without members, unless they are committed again.
-const RENEWAL_INTERVAL: Duration = Duration::from_mins(10);
-const MAX_BATCH_BYTES: usize = 16 << 20;
 /// A row's size limit unless its topic has another: Kafka's default, less room for the key and the headers.
 const DEFAULT_MAX_BYTES: usize = 1_000_000;
 /// The length of the start that is kept of a rejected row above that limit.
 const TRUNCATED_REJECT_BYTES: usize = 1024;
 /// The header `GROUP OFFSET`, by which a later run finds the input of a row. It is written only where that is needed.
 const ORIGIN_HEADER: &[u8] = b"bareplane.origin";
+
+/// The options of a run on topics.
+pub(crate) struct Options<'a> {
+    pub(crate) brokers: &'a kafka_options::BrokerArgs,
+    pub(crate) metrics: &'a MetricsArgs,
+    /// The time of `--now`.
+    pub(crate) fixed_time: Option<Timestamp>,
+    /// Whether the run has no end.
+    pub(crate) is_continuous: bool,
+}
 
 /// A message that waits for the end of its batch. Even an aborted transaction must not show a value that a mask missed.
 struct Pending {
@@ -64,18 +75,21 @@ struct Transformer<'a> {
 }
 
 /// Cleans until a signal arrives or `--until` is reached. Keeps the committed counts in `counts`.
-pub(crate) fn run(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &mut Counts) -> cli::Result {
-    let Some(step) = crate::transform(args, pipeline) else {
-        return Err(Error::invalid("reading arguments", "--kafka needs a step of `transforms`"));
-    };
+pub(crate) fn run(
+    pipeline: &Pipeline,
+    step: &Transform,
+    options: &Options,
+    cleaner: Cleaner,
+    counts: &mut Counts,
+) -> cli::Result {
     let group = format!("{}.{}", pipeline.name, step.name);
     let context = format!("reading topic {}", step.from);
 
-    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
-    let stop = Arc::new(stop.context("catching signals")?);
+    let stop = StopSignal::on_signals().context("catching signals")?;
+    let stop = Arc::new(stop.with_deadline(options.brokers.deadline()).context("catching signals")?);
     let stop_signal = Arc::clone(&stop);
-    let connection =
-        args.brokers.connection(pipeline.kafka.as_ref())?.with_stop_check(move || stop_signal.is_requested());
+    let connection = options.brokers.connection(pipeline.kafka.as_ref())?;
+    let connection = connection.with_stop_check(move || stop_signal.is_requested());
 
     let cluster = connection.cluster().context(&context)?;
     let inputs = cluster.wait_for_topic(&step.from).context(&context)?.topic_partitions();
@@ -107,7 +121,7 @@ pub(crate) fn run(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &m
         step,
         group: &group,
         writes_origins: cleaner.has_dedupe() || history.shares_output,
-        is_continuous: args.until.is_none(),
+        is_continuous: options.is_continuous,
         cleaner: MessageCleaner::new(cleaner, max_row_bytes(pipeline, step)),
         extra_partitions: outputs
             .iter()
@@ -127,46 +141,24 @@ pub(crate) fn run(args: &Args, pipeline: &Pipeline, cleaner: Cleaner, counts: &m
     let consumer =
         Consumer::assigned(&connection, Some(&group), Isolation::Committed, &starts).context(&context)?;
 
-    let mut last_commit_at: Option<Instant> = None;
-    let mut has_lost_changes = false;
-    loop {
-        transformer.cleaner.cleaner_mut().set_now(args.now());
-        transformer.read_batch(&consumer).context(&context)?;
-        transformer.cleaner.check_fields(&context)?;
-
-        let is_renewal_due = last_commit_at.is_none_or(|time| time.elapsed() > RENEWAL_INTERVAL);
-        if is_renewal_due || transformer.has_read {
-            let partition_count = cluster.wait_for_topic(&step.from).context(&context)?.partitions.len();
-            if partition_count != inputs.len() || cluster.is_recreated(&step.from, &identity) {
-                return Err(Error::unavailable(context, "it was created again, or has more partitions now"));
-            }
-            transformer.commit(&producer, &consumer).context(format!("writing topic {}", step.to))?;
-            *counts = transformer.counts;
-            last_commit_at = Some(Instant::now());
-        }
-
-        crate::log_warnings(transformer.cleaner.cleaner_mut());
-        if let Some((count, reason)) = transformer.cleaner.take_key_rejects() {
-            cli::warn(format!("{count} changes go to {reject_topic}; the last: {reason}"));
-            has_lost_changes = true;
-        }
-
-        // The closing write reports a failure.
-        _ = crate::write_metrics(&args.metrics, counts);
-
-        let is_done = match args.until {
-            Some(_) => ends.iter().all(|(id, end)| transformer.positions[&id.partition].offset >= *end),
-            None => stop.is_requested() && !stop.is_timed_out(),
-        };
-
-        if is_done {
-            transformer.cleaner.finish();
-            crate::log_warnings(transformer.cleaner.cleaner_mut());
-            return Ok(Answer::from(!has_lost_changes || args.until.is_none()));
-        } else if stop.is_requested() {
-            return Err(Error::unavailable(context, stop.reason()));
-        }
-    }
+    let mut run = TransformRun {
+        transformer,
+        options,
+        context: &context,
+        stop: &stop,
+        cluster: &cluster,
+        producer: &producer,
+        identity,
+        input_partition_count: inputs.len(),
+        end_offsets: ends,
+        committed_counts: counts,
+        batch_started_at: Instant::now(),
+        batch_bytes: 0,
+        last_commit_at: None,
+        has_lost_changes: false,
+    };
+    consumer_loop::run(&mut run, &consumer)?;
+    run.finish()
 }
 
 fn has_partition(partitions: &[TopicPartition], number: i32) -> bool {
@@ -203,24 +195,10 @@ impl Transformer<'_> {
         Ok(())
     }
 
-    fn read_batch(&mut self, consumer: &Consumer) -> kafka::Result<()> {
-        let started_at = Instant::now();
-        let mut bytes = 0;
-        while bytes < MAX_BATCH_BYTES && started_at.elapsed() < COMMIT_INTERVAL {
-            let (partition, offset) = match consumer.poll(POLL_TIMEOUT)? {
-                Event::Message(message) => {
-                    bytes += message.value().unwrap_or_default().len();
-                    self.process(&input_message(&message), message.time_ms());
-                    (message.partition(), message.offset() + 1)
-                }
-                Event::PartitionEof(id, offset) => (id.partition, offset),
-                _ => continue,
-            };
-            let position = self.positions.entry(partition).or_default();
-            position.offset = position.offset.max(offset);
-        }
-
-        Ok(())
+    /// Moves the position of an input partition forward to this offset.
+    fn advance(&mut self, partition: i32, offset: i64) {
+        let position = self.positions.entry(partition).or_default();
+        position.offset = position.offset.max(offset);
     }
 
     fn process(&mut self, input: &InputMessage, time_ms: Option<i64>) {
@@ -331,9 +309,18 @@ impl Transformer<'_> {
         message
     }
 
+    /// Writes the pending messages and the positions in one transaction.
     fn commit(&mut self, producer: &Producer, consumer: &Consumer) -> kafka::Result<()> {
         producer.begin()?;
+        self.send_pending(producer)?;
 
+        let offsets = self.checkpoint_positions();
+        consumer_loop::commit_transaction(producer, &offsets, consumer.group_metadata()?)?;
+        self.has_read = false;
+        Ok(())
+    }
+
+    fn send_pending(&mut self, producer: &Producer) -> kafka::Result<()> {
         let reject_topic = Pipeline::reject_topic(&self.step.from);
         for Pending { destination, message, time_ms } in self.pending.drain(..) {
             let (topic, partition) = match destination {
@@ -353,6 +340,11 @@ impl Transformer<'_> {
             })?;
         }
 
+        Ok(())
+    }
+
+    /// Returns the offset of each input partition, with its state as the metadata.
+    fn checkpoint_positions(&mut self) -> BTreeMap<TopicPartition, CommittedOffset> {
         let keys_from = self.cleaner.oldest_remembered_offsets();
         let mut offsets = BTreeMap::new();
         for (partition, position) in &mut self.positions {
@@ -363,10 +355,6 @@ impl Transformer<'_> {
             offsets.insert(TopicPartition::new(&self.step.from, *partition), offset);
         }
 
-        producer.send_offsets(&offsets, consumer.group_metadata()?)?;
-
-        producer.commit()?;
-        self.has_read = false;
-        Ok(())
+        offsets
     }
 }
