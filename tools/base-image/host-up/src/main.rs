@@ -28,15 +28,22 @@
 //! 0 all hosts have their system; 1 a plan has changes, or a refusal; 2 the document is invalid; 3 a host or BMC does not
 //! answer, or a step has failed. The highest of all hosts counts.
 
-mod steps;
+// `actions` decides what a host needs. `flow` observes the hosts, and previews or performs those actions. `report`
+// collects the output of the hosts' threads.
+mod actions;
+mod flow;
+mod report;
 
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Out};
 use host_setup::Site;
+use platform::Host;
+use platform::install::Install;
 
-use crate::steps::{Flow, Report, State};
+use crate::flow::{Flow, Mode, State};
+use crate::report::{Report, side_by_side};
 
 #[derive(Parser)]
 struct Args {
@@ -75,75 +82,66 @@ fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
-/// Runs a step for all hosts at once, and prints what each has reported. Returns the results of those that go on.
-fn side_by_side<T: Send, R: Send>(
-    hosts: Vec<T>,
-    all: &mut Report,
-    out: &mut Out,
-    step: impl Fn(T, &mut Report) -> cli::Result<Option<R>> + Sync,
-) -> cli::Result<Vec<R>> {
-    std::thread::scope(|scope| {
-        let run = |host| {
-            let step = &step;
-            let mut report = Report::default();
-            scope.spawn(move || (step(host, &mut report).unwrap_or_else(|error| report.fail(&error)), report))
-        };
-        let mut results = Vec::new();
-        for thread in hosts.into_iter().map(run).collect::<Vec<_>>() {
-            let (result, report) = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-            all.print(&report, out)?;
-            results.extend(result);
-        }
-        Ok(results)
-    })
-}
-
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let is_plan = matches!(args.command, Command::Plan(_));
-    let (Command::Plan(args) | Command::Apply(args)) = &args.command;
+    let (mode, args) = match &args.command {
+        Command::Plan(args) => (Mode::Plan, args),
+        Command::Apply(args) => (Mode::Apply, args),
+    };
+
     let platform = cli::Input::File(args.file.clone()).parse_with_secrets(platform::parse)?;
     let site = &Site::new(platform, &args.file)?;
     let hosts = site.hosts(&args.host)?;
-    site.image_settings()?;
+    let image_settings = site.image_settings()?;
+    check_names(args, &hosts)?;
 
-    let unknown_host = args.reboot.iter().find(|name| hosts.iter().all(|(host, _)| host.name != **name));
-    let ambiguous_disk = args
-        .erase
-        .iter()
-        .find(|name| hosts.iter().filter(|(_, install)| install.disks.contains(name)).count() != 1);
-    if let Some(name) = unknown_host.or(ambiguous_disk) {
-        return Err(Error::invalid(
-            "reading arguments",
-            format!("{name} does not belong to exactly one of the hosts to install"),
-        ));
-    }
-
-    let flow = Flow { site, args, is_plan };
-    let mut all = Report::default();
-    let pending = side_by_side(hosts, &mut all, out, |(host, _), report| {
-        Ok(flow.observe(host, report)?.map(|state| (host, state)))
+    let flow = Flow { site, args, mode, images_url: image_settings.url.as_deref() };
+    let mut total = Report::default();
+    let pending = side_by_side(hosts, &mut total, out, |(host, _), report| {
+        let state = flow.observe(host, report)?;
+        Ok(state.map(|state| (host, state)))
     })?;
-    let to_boot: Vec<_> =
-        pending.iter().filter(|(_, state)| *state == State::Unbooted).map(|(host, _)| &*host.name).collect();
-    if is_plan && !to_boot.is_empty() {
-        // An apply gets this from host-image.
-        host_setup::network::check(site, to_boot.iter().filter_map(|name| site.platform.host(name)))?;
-    }
 
-    if !is_plan && !to_boot.is_empty() {
-        cli::info(format!("preparing the images of {}", to_boot.join(", ")));
+    let unbooted = pending.iter().filter(|(_, state)| *state == State::Unbooted);
+    let unbooted: Vec<&Host> = unbooted.map(|(host, _)| *host).collect();
+    if !unbooted.is_empty() {
         let mut report = Report::default();
-        let is_built = report.run(&flow.command("host-image", &[], &to_boot.join(",")))?;
-        all.print(&report, out)?;
-        if !is_built {
-            return Ok(Answer::ChildStatus(all.status));
+        let progress = flow.prepare_images(&unbooted, &mut report)?;
+        total.print(&report, out)?;
+        if progress.is_break() {
+            return Ok(Answer::ChildStatus(total.status));
         }
     }
 
     // No host is written before all have booted, so that each can tell that the control planes have no cluster.
-    let booted = side_by_side(pending, &mut all, out, |(host, state), report| {
-        Ok((state != State::Unbooted || flow.boot(host, report)?).then_some(host))
+    let booted = side_by_side(pending, &mut total, out, |(host, state), report| {
+        if state == State::Unbooted && flow.boot(host, report)?.is_break() {
+            return Ok(None);
+        }
+        Ok(Some(host))
     })?;
-    side_by_side(booted, &mut all, out, |host, report| flow.install(host, report).map(Some))?;
-    Ok(Answer::ChildStatus(all.status))
+
+    side_by_side(booted, &mut total, out, |host, report| flow.install(host, report).map(Some))?;
+    Ok(Answer::ChildStatus(total.status))
+}
+
+/// Fails unless each name of `--reboot` and `--erase` belongs to exactly one of the hosts.
+fn check_names(args: &UpArgs, hosts: &[(&Host, &Install)]) -> cli::Result<()> {
+    let invalid = |name: &str| {
+        let reason = format!("{name} does not belong to exactly one of the hosts to install");
+        Error::invalid("reading arguments", reason)
+    };
+
+    for name in &args.reboot {
+        if hosts.iter().all(|(host, _)| host.name != *name) {
+            return Err(invalid(name));
+        }
+    }
+
+    for disk in &args.erase {
+        let owners = hosts.iter().filter(|(_, install)| install.disks.contains(disk));
+        if owners.count() != 1 {
+            return Err(invalid(disk));
+        }
+    }
+    Ok(())
 }
