@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
-use crate::field::resource_path;
+use crate::resources::{Link, ServiceRoot};
 use crate::source::Source;
 use crate::tree::parse_body;
 
@@ -116,6 +116,25 @@ pub struct OpenSession {
     collection_path: Option<String>,
 }
 
+impl OpenSession {
+    fn is_usable_for(&self, url: &str, options: &ConnectOptions) -> bool {
+        let is_same_user = options.credentials.as_ref().is_some_and(|(user, _)| *user == self.user);
+        options.auth != Auth::Basic && self.url == url && is_same_user
+    }
+}
+
+impl From<OpenSession> for Session {
+    fn from(session: OpenSession) -> Self {
+        Self {
+            token: Some(session.token),
+            path: session.path,
+            collection_path: session.collection_path,
+            is_unconfirmed: true,
+            ..Self::default()
+        }
+    }
+}
+
 /// Omits the token.
 impl fmt::Debug for OpenSession {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -133,26 +152,16 @@ impl<'a> Bmc<'a> {
     /// Creates a client without sending a request. It takes over `session` if that is for this address and user.
     pub fn new(address: &str, options: &'a ConnectOptions, session: Option<OpenSession>) -> Self {
         let url = base_url(address);
-        let user = if options.auth == Auth::Basic {
-            None
-        } else {
-            options.credentials.as_ref().map(|(user, _)| user)
+        let session = match session {
+            Some(session) if session.is_usable_for(&url, options) => Session::from(session),
+            _ => Session::default(),
         };
-        let session = session.filter(|session| session.url == url && Some(&session.user) == user).map(
-            |OpenSession { token, path, collection_path, .. }| Session {
-                token: Some(token),
-                path,
-                collection_path,
-                is_unconfirmed: true,
-                ..Session::default()
-            },
-        );
 
         Self {
             options,
             stoppable_client: options.client.with_stop(&options.stop),
             url,
-            session: Mutex::new(session.unwrap_or_default()),
+            session: Mutex::new(session),
             request_count: AtomicU64::new(0),
         }
     }
@@ -185,12 +194,8 @@ impl<'a> Bmc<'a> {
         if options.auth == Auth::Basic {
             bmc.lock_session().is_basic = true;
         } else {
-            let linked_sessions_path = resource_path(&root["Links"]["Sessions"])
-                .or_else(|| resource_path(&root["links"]["Sessions"]));
-            let default_sessions_path =
-                resource_path(&root["SessionService"]).map(|service| format!("{service}/Sessions"));
-            bmc.lock_session().collection_path =
-                linked_sessions_path.map(str::to_owned).or(default_sessions_path);
+            let root = ServiceRoot::deserialize(root).unwrap_or_default();
+            bmc.lock_session().collection_path = root.sessions_path();
             bmc.log_in_or_fall_back()?;
         }
 
@@ -221,6 +226,7 @@ impl<'a> Bmc<'a> {
         let mut session = self.lock_session();
         let (Some(token), Some(path)) = (session.token.take(), session.path.take()) else { return };
         drop(session);
+
         let request = Request::new("DELETE", &format!("{}{path}", self.url)).header("x-auth-token", &token);
         // Use the client that ignores stop signals, so that the logout still happens after one.
         let _ = self.options.client.send(&request, Instant::now() + LOGOUT_TIMEOUT);
@@ -277,12 +283,9 @@ impl<'a> Bmc<'a> {
         })?;
 
         let token = response.header("x-auth-token").map(str::to_owned);
-        let session_path = response.header("location").map(|location| location_path(location).to_owned());
+        let path = created_session_path(response);
         let mut session = self.lock_session();
-        session.path = session_path.or_else(|| {
-            let body: Value = serde_json::from_slice(&response.bytes(MAX_RESOURCE_BYTES).ok()?).ok()?;
-            resource_path(&body).map(str::to_owned)
-        });
+        session.path = path;
         session.token = token;
 
         if session.token.is_none() {
@@ -304,6 +307,7 @@ impl<'a> Bmc<'a> {
         if now >= self.options.deadline || self.options.stop.is_requested() {
             return self.send(request);
         }
+
         self.request_count.fetch_add(1, Ordering::Relaxed);
         let deadline = (self.options.deadline + LOGIN_GRACE_PERIOD).min(now + self.options.request_timeout);
         self.options.client.send(request, deadline).map_err(|error| self.transport_error(&error))
@@ -423,8 +427,12 @@ impl Source for Bmc<'_> {
         // The session has expired: log in again and repeat the request.
         session.was_just_renewed = true;
         session.is_unconfirmed = false;
-        session.token.take_if(|_| !is_forbidden);
+        // After a 403 the session may still exist, so its token is kept for the logout.
+        if !is_forbidden {
+            session.token = None;
+        }
         drop(session);
+
         self.log_out();
         self.log_in_or_fall_back()?;
         self.with_retries(|| self.fetch(path))
@@ -435,6 +443,19 @@ impl Drop for Bmc<'_> {
     fn drop(&mut self) {
         self.log_out();
     }
+}
+
+/// Returns the path of the session that a login has created. Some BMCs have it only in the body.
+fn created_session_path(response: Response) -> Option<String> {
+    if let Some(location) = response.header("location") {
+        return Some(location_path(location).to_owned());
+    }
+
+    let body = response.bytes(MAX_RESOURCE_BYTES).ok()?;
+    // As in all other resources, the last of two properties with one name counts.
+    let resource: Value = serde_json::from_slice(&body).ok()?;
+    let session = Link::deserialize(resource).ok()?;
+    session.path().map(str::to_owned)
 }
 
 fn bad_credentials() -> Error {
@@ -459,7 +480,7 @@ fn explain_root_error(error: Error) -> Error {
 
 fn error_for_status(response: Response) -> Result<Response> {
     let status = response.status();
-    let error = match status {
+    let (code, kind) = match status {
         200..300 => return Ok(response),
         401 => return Err(bad_credentials()),
         403 => ("forbidden", FaultKind::Invalid),
@@ -469,11 +490,11 @@ fn error_for_status(response: Response) -> Result<Response> {
         _ => ("status", FaultKind::Invalid),
     };
 
-    let message = response
-        .error_for_status()
-        .err()
-        .map_or_else(|| format!("answered {status}"), |error| error.to_string());
-    Err(Error::new(error.0, error.1, message))
+    let message = match response.error_for_status() {
+        Err(error) => error.to_string(),
+        Ok(_) => format!("answered {status}"),
+    };
+    Err(Error::new(code, kind, message))
 }
 
 /// Returns the path of a `Location` header, without scheme and host.

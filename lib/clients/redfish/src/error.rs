@@ -2,9 +2,11 @@
 
 pub use fault::FailureReason as Error;
 use fault::FaultKind;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::field::resource_path;
+use crate::resources::ErrorDetails;
 
 /// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
@@ -38,25 +40,24 @@ pub(crate) fn check_error_body(body: Value) -> Result<Value> {
         return Ok(body);
     }
 
-    let error = &body["error"];
-    let id = error["@Message.ExtendedInfo"][0]["MessageId"].as_str().or(error["code"].as_str());
-    Err(match id.and_then(|id| id.rsplit('.').next()) {
-        Some("ResourceMissingAtURI" | "ResourceNotFound") => {
-            Error::new("absent", FaultKind::Invalid, "not found")
-        }
-        Some(name)
-            if [
-                "LicenseKeyRequired",
-                "Supported",
-                "UnsupportedOperation",
-                "InvalidOperation",
-                "InsufficientPrivilege",
-            ]
-            .iter()
-            .any(|word| name.contains(word)) =>
-        {
-            Error::new("status", FaultKind::Invalid, format!("it answered with the error {name}"))
-        }
-        _ => Error::new("protocol", FaultKind::Invalid, "it answered with an error, not with the resource"),
-    })
+    let details = ErrorDetails::deserialize(&body["error"]).unwrap_or_default();
+    Err(error_for_message(details.message_key().unwrap_or_default()))
+}
+
+fn error_for_message(key: &str) -> Error {
+    const DENIALS: [&str; 5] = [
+        "LicenseKeyRequired",
+        "Supported",
+        "UnsupportedOperation",
+        "InvalidOperation",
+        "InsufficientPrivilege",
+    ];
+
+    if matches!(key, "ResourceMissingAtURI" | "ResourceNotFound") {
+        return Error::invalid("absent", "not found");
+    }
+    if DENIALS.iter().any(|denial| key.contains(denial)) {
+        return Error::invalid("status", format!("it answered with the error {key}"));
+    }
+    Error::invalid("protocol", "it answered with an error, not with the resource")
 }

@@ -18,6 +18,11 @@ pub(crate) fn parse_number(value: &Value) -> Option<f64> {
 /// path on the same BMC.
 pub(crate) fn resource_path(resource: &Value) -> Option<&str> {
     let path = resource["@odata.id"].as_str().or_else(|| resource["href"].as_str())?;
+    local_path(path)
+}
+
+/// Returns a path without its trailing slash; `None` unless it is an absolute path on the same BMC.
+pub(crate) fn local_path(path: &str) -> Option<&str> {
     let path = path.trim_end_matches('/');
     if path.starts_with('/') && !path.starts_with("//") { Some(path) } else { None }
 }
