@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use redfish::lenient;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-
-/// The properties of a section that differ from one BMC to the next, by their names.
-pub(crate) type Properties = BTreeMap<String, Value>;
 
 fn null_as_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(
     input: D,
@@ -52,8 +50,9 @@ pub(crate) struct Actions {
     pub(crate) insert_media: Option<Action>,
     #[serde(rename = "#VirtualMedia.EjectMedia")]
     pub(crate) eject_media: Option<Action>,
+    /// The vendor's actions, by their names.
     #[serde(rename = "Oem", default, deserialize_with = "null_as_default")]
-    pub(crate) oem: Properties,
+    pub(crate) oem: BTreeMap<String, Value>,
 }
 
 #[derive(Deserialize)]
@@ -92,7 +91,7 @@ pub(crate) struct System {
     pub(crate) serial_number: Option<String>,
     pub(crate) power_state: Option<PowerState>,
     #[serde(default, deserialize_with = "null_as_default")]
-    pub(crate) boot: Properties,
+    pub(crate) boot: BootOverride,
     #[serde(rename = "@Redfish.Settings")]
     pub(crate) settings: Option<SettingsLink>,
     #[serde(default, deserialize_with = "null_as_default")]
@@ -107,6 +106,82 @@ pub(crate) struct System {
 impl System {
     pub(crate) fn is_made_by(&self, vendor: &str) -> bool {
         self.manufacturer.as_ref().is_some_and(|name| name.to_lowercase().starts_with(vendor))
+    }
+}
+
+/// The section `Boot` of a system, or of its pending settings.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct BootOverride {
+    #[serde(rename = "BootSourceOverrideTarget")]
+    target: BootValue,
+    #[serde(rename = "BootSourceOverrideEnabled")]
+    enabled: BootValue,
+    #[serde(rename = "BootSourceOverrideMode")]
+    mode: BootValue,
+    #[serde(rename = "BootSourceOverrideTarget@Redfish.AllowableValues", deserialize_with = "lenient::list")]
+    allowed_targets: Vec<String>,
+}
+
+impl BootOverride {
+    fn get(&self, property: BootProperty) -> &BootValue {
+        match property {
+            BootProperty::Target => &self.target,
+            BootProperty::Enabled => &self.enabled,
+            BootProperty::Mode => &self.mode,
+        }
+    }
+
+    pub(crate) fn value(&self, property: BootProperty) -> Option<&str> {
+        match self.get(property) {
+            BootValue::Set(value) => Some(value),
+            BootValue::Unlisted | BootValue::Unset => None,
+        }
+    }
+
+    /// Whether the resource has the property, with or without a value.
+    pub(crate) fn lists(&self, property: BootProperty) -> bool {
+        !matches!(self.get(property), BootValue::Unlisted)
+    }
+
+    pub(crate) fn allows_target(&self, target: &str) -> bool {
+        self.allowed_targets.iter().any(|allowed| allowed == target)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BootProperty {
+    Target,
+    Enabled,
+    Mode,
+}
+
+impl BootProperty {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Target => "BootSourceOverrideTarget",
+            Self::Enabled => "BootSourceOverrideEnabled",
+            Self::Mode => "BootSourceOverrideMode",
+        }
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(from = "Value")]
+enum BootValue {
+    #[default]
+    Unlisted,
+    /// The property is null, or not a string. The resource takes it all the same.
+    Unset,
+    Set(String),
+}
+
+impl From<Value> for BootValue {
+    fn from(value: Value) -> Self {
+        match value {
+            Value::String(text) => Self::Set(text),
+            _ => Self::Unset,
+        }
     }
 }
 
@@ -128,7 +203,7 @@ pub(crate) struct SettingsLink {
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct PendingSettings {
     #[serde(default, deserialize_with = "null_as_default")]
-    pub(crate) boot: Properties,
+    pub(crate) boot: BootOverride,
 }
 
 #[derive(Deserialize)]
@@ -143,8 +218,33 @@ pub(crate) struct Manager {
     pub(crate) virtual_media: Option<Link>,
     #[serde(default, deserialize_with = "null_as_default")]
     pub(crate) actions: Actions,
-    #[serde(default)]
-    pub(crate) links: Value,
+    #[serde(default, deserialize_with = "lenient::value")]
+    links: ManagerLinks,
+}
+
+impl Manager {
+    /// Returns the links of an iDRAC to its resources of attributes.
+    pub(crate) fn dell_attributes(&self) -> &[Link] {
+        &self.links.oem.dell.dell_attributes
+    }
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ManagerLinks {
+    oem: OemLinks,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct OemLinks {
+    dell: DellLinks,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct DellLinks {
+    dell_attributes: Vec<Link>,
 }
 
 /// A resource of the type `VirtualMedia`.
@@ -155,8 +255,8 @@ pub(crate) struct Drive {
     pub(crate) path: String,
     media_types: Option<Vec<String>>,
     /// Fujitsu's iRMC has the list under this name.
-    #[serde(default)]
-    media_type: Value,
+    #[serde(default, deserialize_with = "lenient::value")]
+    media_type: Vec<String>,
     #[serde(rename = "Inserted", default, deserialize_with = "null_as_default")]
     pub(crate) is_inserted: bool,
     /// It may stay set after an ejection.
@@ -168,8 +268,7 @@ pub(crate) struct Drive {
 
 impl Drive {
     pub(crate) fn is_optical(&self) -> bool {
-        let misnamed = || Vec::<String>::deserialize(&self.media_type).unwrap_or_default();
-        let types = self.media_types.clone().unwrap_or_else(misnamed);
+        let types = self.media_types.as_ref().unwrap_or(&self.media_type);
         types.iter().any(|kind| kind == "CD" || kind == "DVD")
     }
 
@@ -212,4 +311,35 @@ pub(crate) struct ErrorDetails {
     pub(crate) message: Option<String>,
     #[serde(rename = "@Message.ExtendedInfo", default, deserialize_with = "null_as_default")]
     pub(crate) extended_info: Vec<Message>,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_boot_property_without_a_value_is_still_listed() {
+        let boot = json!({
+            "BootSourceOverrideTarget": "Cd",
+            "BootSourceOverrideEnabled": null,
+            "BootSourceOverrideTarget@Redfish.AllowableValues": [null, "UsbCd"],
+        });
+        let boot = BootOverride::deserialize(boot).unwrap();
+
+        let properties = [BootProperty::Target, BootProperty::Enabled, BootProperty::Mode];
+        assert_eq!(properties.map(|property| boot.value(property)), [Some("Cd"), None, None]);
+        assert_eq!(properties.map(|property| boot.lists(property)), [true, true, false]);
+        assert!(boot.allows_target("UsbCd") && !boot.allows_target("Cd"));
+    }
+
+    #[test]
+    fn a_manager_may_have_any_links() {
+        let dell = json!({"Oem": {"Dell": {"DellAttributes": [{"@odata.id": "/a"}]}}});
+        for (links, count) in [(dell, 1), (json!({"Oem": {"Hpe": {}}}), 0), (json!(null), 0)] {
+            let manager = Manager::deserialize(json!({"@odata.id": "/m", "Links": links})).unwrap();
+            assert_eq!(manager.dell_attributes().len(), count);
+        }
+    }
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::BootDevice;
 use crate::refusal::Outcome;
-use crate::resources::{Action, Link, Manager};
+use crate::resources::{Action, Manager};
 use crate::server::Server;
 
 const VIRTUAL_CD: &str = "VCD-DVD";
@@ -58,10 +58,11 @@ pub(crate) struct Attributes {
 
 impl Attributes {
     fn find(server: &Server, manager: &Manager) -> Result<Option<Self>> {
-        let links =
-            Vec::<Link>::deserialize(&manager.links["Oem"]["Dell"]["DellAttributes"]).unwrap_or_default();
-        let own = links.into_iter().find(|link| link.path.ends_with(&format!("/{}", manager.id)));
-        let path = own.map_or_else(|| format!("{}/Attributes", manager.path), |link| link.path);
+        let suffix = format!("/{}", manager.id);
+        let path = match manager.dell_attributes().iter().find(|link| link.path.ends_with(&suffix)) {
+            Some(link) => link.path.clone(),
+            None => format!("{}/Attributes", manager.path),
+        };
 
         match server.find::<AttributesResource>(&path)? {
             Some(resource) if resource.attributes.device.is_some() => {

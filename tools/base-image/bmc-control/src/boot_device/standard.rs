@@ -1,32 +1,36 @@
 //! The boot source override of Redfish.
 
 use cli::{Error, Result};
-use serde_json::{Value, json};
+use serde_json::{Map, json};
 
 use crate::refusal::Outcome;
-use crate::resources::{PendingSettings, Properties, System};
+use crate::resources::BootProperty::{self, Enabled, Mode, Target};
+use crate::resources::{BootOverride, PendingSettings, System};
 use crate::server::Server;
 
-const TARGET: &str = "BootSourceOverrideTarget";
-const ENABLED: &str = "BootSourceOverrideEnabled";
-const MODE: &str = "BootSourceOverrideMode";
 /// This model lists `UsbCd` like the others of Supermicro, but needs `Cd`.
 const SUPERMICRO_WITH_CD: &str = "ARS-111GL-NHR";
 
 /// A system's override at one moment. Its properties may be spread over the system and its pending settings.
 pub(crate) struct Override {
     system: System,
-    /// The path of the pending settings, and their properties.
-    pending: Option<(String, Properties)>,
+    pending: Option<Pending>,
 }
 
-fn cd_target(system: &System) -> &'static str {
-    let allowed = system.boot.get(&format!("{TARGET}@Redfish.AllowableValues")).and_then(Value::as_array);
-    let is_allowed = |target: &str| allowed.is_some_and(|targets| targets.contains(&target.into()));
+/// The pending settings of a system.
+struct Pending {
+    path: String,
+    boot: BootOverride,
+}
 
+/// A property and its value.
+type Setting<'a> = (BootProperty, &'a str);
+
+fn cd_target(system: &System) -> &'static str {
     let has_usb_drive =
         system.is_made_by("supermicro") && system.model.as_deref() != Some(SUPERMICRO_WITH_CD);
-    if is_allowed("UsbCd") && (has_usb_drive || !is_allowed("Cd")) { "UsbCd" } else { "Cd" }
+    let prefers_usb = has_usb_drive || !system.boot.allows_target("Cd");
+    if prefers_usb && system.boot.allows_target("UsbCd") { "UsbCd" } else { "Cd" }
 }
 
 impl Override {
@@ -38,36 +42,40 @@ impl Override {
             && !link.path.is_empty()
             && let Some(settings) = server.find::<PendingSettings>(&link.path)?
         {
-            pending = Some((link.path.clone(), settings.boot));
+            pending = Some(Pending { path: link.path.clone(), boot: settings.boot });
         }
         Ok(Self { system, pending })
     }
 
     /// Returns the value that the next boot uses.
-    fn value(&self, name: &str) -> Option<&str> {
-        let pending = self.pending.as_ref().and_then(|(_, properties)| properties.get(name)?.as_str());
-        pending.or_else(|| self.system.boot.get(name)?.as_str())
+    fn value(&self, property: BootProperty) -> Option<&str> {
+        let pending = self.pending.as_ref().and_then(|pending| pending.boot.value(property));
+        pending.or(self.system.boot.value(property))
     }
 
     /// Returns the resource that takes a property.
-    fn path_of(&self, name: &str) -> &str {
+    fn path_of(&self, property: BootProperty) -> &str {
         match &self.pending {
-            Some((path, properties)) if properties.contains_key(name) => path,
+            Some(pending) if pending.boot.lists(property) => &pending.path,
             _ => &self.system.path,
         }
     }
 
     fn has_cd(&self) -> bool {
-        self.value(TARGET) == Some(cd_target(&self.system)) && self.value(ENABLED) != Some("Disabled")
+        self.value(Target) == Some(cd_target(&self.system)) && self.value(Enabled) != Some("Disabled")
     }
 
     /// Sends each property to the resource that lists it.
-    fn write(&self, server: &Server, values: &[(&str, &str)]) -> Result<Outcome> {
-        let pending_path = self.pending.iter().map(|(path, _)| path);
+    fn write(&self, server: &Server, settings: &[Setting]) -> Result<Outcome> {
+        let pending_path = self.pending.iter().map(|pending| &pending.path);
         for path in pending_path.chain([&self.system.path]) {
-            let own = values.iter().filter(|(name, _)| self.path_of(name) == path);
-            let properties: Value = own.copied().collect();
-            if properties == json!({}) {
+            let mut properties = Map::new();
+            for &(property, value) in settings {
+                if self.path_of(property) == path {
+                    properties.insert(property.name().to_owned(), value.into());
+                }
+            }
+            if properties.is_empty() {
                 continue;
             }
 
@@ -80,17 +88,20 @@ impl Override {
     }
 
     /// Returns the target, and those of the other values that differ.
-    fn without_repeats<'a>(&self, values: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
-        let is_needed = |(name, value): &(&str, &str)| *name == TARGET || self.value(name) != Some(value);
-        values.iter().copied().filter(is_needed).collect()
+    fn without_repeats<'a>(&self, settings: &[Setting<'a>]) -> Vec<Setting<'a>> {
+        let mut needed = settings.to_vec();
+        needed.retain(|&(property, value)| property == Target || self.value(property) != Some(value));
+        needed
     }
 
     /// Writes back the values of this moment.
     pub(super) fn restore(&self, server: &Server) -> Result<Outcome> {
-        let found: Vec<_> =
-            [TARGET, ENABLED, MODE].into_iter().filter_map(|name| Some((name, self.value(name)?))).collect();
+        let found: Vec<_> = [Target, Enabled, Mode]
+            .into_iter()
+            .filter_map(|property| Some((property, self.value(property)?)))
+            .collect();
         let current = Self::read(server)?;
-        if found.iter().all(|(name, value)| current.value(name) == Some(value)) {
+        if found.iter().all(|&(property, value)| current.value(property) == Some(value)) {
             return Ok(Ok(()));
         }
 
@@ -109,9 +120,9 @@ pub(super) fn has_cd(server: &Server) -> Result<bool> {
 /// and AMI need all values in each request, which is why that is the second attempt.
 pub(super) fn choose_cd(server: &Server) -> Result<Outcome> {
     let before = Override::read(server)?;
-    let mut complete = vec![(TARGET, cd_target(&before.system)), (ENABLED, "Once")];
-    if before.value(MODE).is_some() {
-        complete.push((MODE, "UEFI"));
+    let mut complete = vec![(Target, cd_target(&before.system)), (Enabled, "Once")];
+    if before.value(Mode).is_some() {
+        complete.push((Mode, "UEFI"));
     }
 
     let minimal = before.without_repeats(&complete);
@@ -130,11 +141,12 @@ pub(super) fn choose_cd(server: &Server) -> Result<Outcome> {
 
     let after = Override::read(server)?;
     if !after.has_cd() {
-        let [target, enabled] = [TARGET, ENABLED].map(|name| after.value(name).unwrap_or("no value"));
+        let target = after.value(Target).unwrap_or("no value");
+        let enabled = after.value(Enabled).unwrap_or("no value");
         let reason = format!("it has accepted the boot device, but still has {target}, {enabled}");
         return Err(Error::unavailable(server.scope.name, reason));
     }
-    if after.value(ENABLED) == Some("Continuous") {
+    if after.value(Enabled) == Some("Continuous") {
         let name = server.scope.name;
         cli::warn(format!("{name}: it keeps the boot device, so the image boots until it is ejected"));
     }
