@@ -153,13 +153,16 @@ struct Args {
 #[derive(Default, Serialize, Deserialize)]
 struct SavedState {
     /// The log entries that earlier runs printed, by machine and log.
-    logs: BTreeMap<String, BTreeMap<String, SeenEntries>>,
+    logs: BTreeMap<String, SeenLogs>,
     #[serde(default, skip_serializing_if = "Sessions::is_empty")]
     sessions: Sessions,
     /// The first machine that the last run did not ask.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     next_target: Option<String>,
 }
+
+/// The entries of one machine that have been read, by log.
+type SeenLogs = BTreeMap<String, SeenEntries>;
 
 /// Newest format version of [`SavedState`].
 const STATE_VERSION: u32 = 1;
@@ -175,24 +178,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let machines = match &args.replay {
-        Some(dir) => {
-            let name = dir.file_name().unwrap_or(dir.as_os_str());
-            vec![ScrapeTarget::new(&name.to_string_lossy(), "")]
-        }
-        None => args.targets.resolve(|host| {
-            let bmc = host.bmc.as_ref().filter(|bmc| bmc.kind == "redfish");
-            bmc.map(|bmc| bmc.address.to_string())
-        })?,
-    };
-
-    if args.save.is_some() && machines.len() > 1 {
-        return Err(cli::Error::invalid("reading arguments", "--save needs a single machine"));
-    }
-    for machine in machines.iter().filter(|machine| machine.login.trust == Some(TargetTrust::Insecure)) {
-        cli::warn(format!("{}: insecure: its certificate is not verified", machine.name));
-    }
-
+    let machines = machines(args)?;
     let mut state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let collect_options = build_collect_options(args);
     let job = ScrapeJob {
@@ -207,27 +193,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut last_access = None;
     let mut are_sessions_saved = false;
     let answer = args.watch.run(out, |cycle, out| {
-        let access = &*last_access.insert(Access::new(&args.server, args.auth, args.legacy_ciphers, cycle)?);
-        let sessions = if job.is_resumable { Some(&state.sessions) } else { None };
-        let new_logs = Mutex::new(BTreeMap::new());
-        let answer = job.scrape_all(&mut state.next_target, cycle, out, |machine, cycle| {
-            let seen_entries = state.logs.get(&machine.name).cloned().unwrap_or_default();
-            let request = CollectOptions { seen_entries, ..collect_options.clone() };
-            let (reading, log_entries) = read_machine(args, machine, access, sessions, cycle, &request)
-                .unwrap_or_else(|failure| (Reading::failed(failure), BTreeMap::new()));
-            if !log_entries.is_empty() {
-                new_logs
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .insert(machine.name.clone(), log_entries);
-            }
-            reading
-        });
-
+        let access = Access::new(&args.server, args.auth, args.legacy_ciphers, cycle)?;
+        let access = last_access.insert(access);
+        let (answer, new_logs) = scrape(args, &job, access, &collect_options, &mut state, cycle, out);
         are_sessions_saved = false;
+
         // Log entries count only once they are delivered; sessions are open in any case.
         if args.state.wait_for_delivery(out)? {
-            state.logs.extend(new_logs.into_inner().unwrap_or_else(PoisonError::into_inner));
+            state.logs.extend(new_logs);
         } else if state.sessions.is_empty() {
             return answer;
         }
@@ -243,6 +216,60 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     answer
 }
 
+/// Returns the machines to read, and warns of those whose certificate is not verified.
+fn machines(args: &Args) -> cli::Result<Vec<ScrapeTarget>> {
+    if let Some(dir) = &args.replay {
+        let name = dir.file_name().unwrap_or(dir.as_os_str());
+        return Ok(vec![ScrapeTarget::new(&name.to_string_lossy(), "")]);
+    }
+
+    let machines = args.targets.resolve(|host| {
+        let bmc = host.bmc.as_ref().filter(|bmc| bmc.kind == "redfish");
+        bmc.map(|bmc| bmc.address.to_string())
+    })?;
+    if args.save.is_some() && machines.len() > 1 {
+        return Err(cli::Error::invalid("reading arguments", "--save needs a single machine"));
+    }
+
+    for machine in &machines {
+        if machine.login.trust == Some(TargetTrust::Insecure) {
+            cli::warn(format!("{}: insecure: its certificate is not verified", machine.name));
+        }
+    }
+    Ok(machines)
+}
+
+/// Reads and prints all machines once. Also returns the log entries that were read, by machine, even after a failure.
+fn scrape(
+    args: &Args,
+    job: &ScrapeJob,
+    access: &Access,
+    options: &CollectOptions,
+    state: &mut SavedState,
+    cycle: &RunContext,
+    out: &mut Out,
+) -> (cli::Result, BTreeMap<String, SeenLogs>) {
+    let sessions = if job.is_resumable { Some(&state.sessions) } else { None };
+    let new_logs = Mutex::new(BTreeMap::new());
+
+    let answer = job.scrape_all(&mut state.next_target, cycle, out, |machine, cycle| {
+        let seen_entries = state.logs.get(&machine.name).cloned().unwrap_or_default();
+        let request = CollectOptions { seen_entries, ..options.clone() };
+        let (reading, logs) = match read_machine(args, machine, access, sessions, cycle, &request) {
+            Ok(result) => result,
+            Err(failure) => return Reading::failed(failure),
+        };
+
+        if !logs.is_empty() {
+            let mut new_logs = new_logs.lock().unwrap_or_else(PoisonError::into_inner);
+            new_logs.insert(machine.name.clone(), logs);
+        }
+        reading
+    });
+
+    (answer, new_logs.into_inner().unwrap_or_else(PoisonError::into_inner))
+}
+
 /// Ends the sessions that no later run knows of.
 fn log_out(machines: &[ScrapeTarget], access: &Access, sessions: &Sessions) -> cli::Result<()> {
     let cycle = &RunContext::with_timeout(redfish::LOGOUT_TIMEOUT)?;
@@ -251,6 +278,7 @@ fn log_out(machines: &[ScrapeTarget], access: &Access, sessions: &Sessions) -> c
             let Some(session) = sessions.take(&machine.name) else { continue };
             scope.spawn(move || {
                 if let Ok(route) = access.route(machine, cycle) {
+                    // A client logs out when it is dropped.
                     drop(Bmc::new(&route.url, &route.options, Some(session)));
                 }
             });
@@ -283,7 +311,7 @@ fn read_machine(
     sessions: Option<&Sessions>,
     cycle: &RunContext,
     request: &CollectOptions,
-) -> redfish::Result<(Reading, BTreeMap<String, SeenEntries>)> {
+) -> redfish::Result<(Reading, SeenLogs)> {
     if let Some(dir) = &args.replay {
         return Ok(read_source(&SavedTree::open(dir)?, args.save.as_deref(), request));
     }
@@ -293,16 +321,14 @@ fn read_machine(
     let opened = Bmc::open(&route.url, &route.options, session.clone());
 
     // A BMC that is too busy to answer has not taken the logout either, and its session lives on.
-    if let (Err(_), Some(sessions), Some(session)) = (&opened, sessions, session) {
+    if opened.is_err()
+        && let Some(sessions) = sessions
+        && let Some(session) = session
+    {
         sessions.keep(&machine.name, session);
     }
 
-    let bmc = opened.map_err(|error| match error.code {
-        "tls" if error.message.contains("no common TLS cipher") => error.hint(
-            "for an old BMC, set `legacy_ciphers: true` in its login; or give --cert-file and --key-file",
-        ),
-        _ => error,
-    })?;
+    let bmc = opened.map_err(with_cipher_hint)?;
     let (mut reading, log_entries) = read_source(&bmc, args.save.as_deref(), request);
     reading.requests = bmc.request_count();
 
@@ -314,15 +340,21 @@ fn read_machine(
     Ok((reading, log_entries))
 }
 
-fn read_source(
-    source: &dyn Source,
-    save: Option<&Path>,
-    request: &CollectOptions,
-) -> (Reading, BTreeMap<String, SeenEntries>) {
+fn with_cipher_hint(error: redfish::Error) -> redfish::Error {
+    if error.code == "tls" && error.message.contains("no common TLS cipher") {
+        return error.hint(
+            "for an old BMC, set `legacy_ciphers: true` in its login; or give --cert-file and --key-file",
+        );
+    }
+    error
+}
+
+fn read_source(source: &dyn Source, save: Option<&Path>, request: &CollectOptions) -> (Reading, SeenLogs) {
     let collection = match save {
         Some(dir) => redfish::collect(&RecordingSource::new(source, dir.to_owned()), request),
         None => redfish::collect(source, request),
     };
+
     let reading = Reading {
         metrics: collection.metrics,
         events: collection.events,
