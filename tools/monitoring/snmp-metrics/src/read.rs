@@ -147,7 +147,7 @@ fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
         for oid in [&spec.multiplier, &spec.decimals, &spec.si_prefix].into_iter().flatten() {
             add_column(oid, is_optional);
         }
-        for oid in &spec.fallback {
+        if let Some(oid) = &spec.fallback {
             add_column(oid, true);
         }
 
@@ -161,7 +161,7 @@ fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
         }
     }
 
-    for only in &group.filter {
+    if let Some(only) = &group.filter {
         add_column(&only.oid, true);
     }
     columns

@@ -64,7 +64,7 @@ pub(crate) fn metrics(
             // Such a part has no reading, whatever number the device reports.
             if matches!(state.as_deref(), Some("absent" | "unavailable")) && health.is_none() {
                 metric.value = None;
-                metric.state.clone_from(state);
+                metric.state.clone_from(&state);
             }
         }
     }
