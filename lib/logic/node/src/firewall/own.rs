@@ -4,12 +4,15 @@
 
 use std::collections::BTreeSet;
 
-use platform::{PortRange, Role};
+use platform::{Listener, Platform, PortRange, Role};
 use values::cidr::{Cidr, Family};
 
 use super::nft::accept_rules;
 use super::ports::{Protocol, Rule, host_cidrs, pod_cidrs, required_rules};
 use crate::Requirements;
+
+/// The ports of the clients of DHCP and of its version for IPv6.
+const DHCP_CLIENT_PORTS: [u16; 2] = [68, 546];
 
 /// Conntrack knows no connection from before the table was loaded, nor those that move here with a virtual address.
 /// So for TCP only the first packet is filtered.
@@ -39,60 +42,22 @@ impl HostFirewall {
     pub fn new(requirements: &Requirements) -> Option<Self> {
         let platform = requirements.platform;
         platform.firewall.as_ref()?;
-        let mut rules = required_rules(requirements);
-        let dhcp =
-            |port| Rule::new("DHCP client", PortRange { is_udp: true, ..PortRange::tcp(port) }, Vec::new());
-        rules.extend([68, 546].map(dhcp));
 
-        let cluster = &platform.cluster;
-        if requirements.is_node() && cluster.cni.is_none() && cluster.other_cni.is_none() {
-            // The user installs a pod network, whose ports and protocols are unknown.
-            let nodes = || host_cidrs(platform.hosts.iter());
-            let ports = |is_udp| PortRange { first: 1, last: u16::MAX, is_udp };
-            rules.extend([false, true].map(|is_udp| Rule::new("pod network", ports(is_udp), nodes())));
-            let protocol = Protocol::Other(4, "ipencap");
-            rules.push(Rule { name: "pod network", protocol, ports: None, source_cidrs: nodes() });
+        let mut firewall = Self { rules: required_rules(requirements), ..Self::default() };
+        for port in DHCP_CLIENT_PORTS {
+            let port = PortRange { is_udp: true, ..PortRange::tcp(port) };
+            firewall.rules.push(Rule::new("DHCP client", port, Vec::new()));
         }
 
-        let mut firewall = Self { rules, ..Self::default() };
-        let listeners = || platform.load_balancing.iter().flat_map(|balancing| &balancing.listeners);
         if requirements.is_node() {
-            let network = &platform.network;
-            // With IPv6, a balancer may connect from the virtual address.
-            let vips =
-                platform.all_vips().filter_map(|vip| Cidr::enclosing(vip, Family::from_address(vip).bits()));
-            let own = [host_cidrs(platform.hosts.iter()), vips.collect(), pod_cidrs(platform)].concat();
-            let mut limit = |name, ports, allowed: &[Cidr]| {
-                firewall.limited_node_ports.push(Rule::new(name, ports, [&own[..], allowed].concat()));
-            };
-
-            let is_limited =
-                |port| listeners().all(|other| other.node_port != port || !other.allow.is_empty());
-            for listener in listeners().filter(|listener| is_limited(listener.node_port)) {
-                limit("listener", PortRange::tcp(listener.node_port), &listener.allow);
+            if platform.cluster.cni.is_none() && platform.cluster.other_cni.is_none() {
+                firewall.rules.extend(unknown_pod_network_rules(platform));
             }
-
-            let range = platform.node_port_range();
-            let ports = platform.open_ports().iter().map(|open| open.port);
-            for ports in ports.filter(|ports| range.contains(&ports.first) && range.contains(&ports.last)) {
-                if let Some(allowed) = platform.port_limit(ports) {
-                    limit("open", ports, &allowed);
-                }
-            }
-
-            let services = network.service_cidr.into_iter().chain(network.service_cidr6);
-            firewall.service_addresses.extend(services.map(|cidr| cidr.to_string()));
-            let pool = platform.built_in_addon("metallb").map_or_default(|addon| addon.value("addresses"));
-            firewall.service_addresses.extend(
-                pool.as_array().into_iter().flatten().filter_map(|range| range.as_str().map(str::to_owned)),
-            );
+            firewall.limited_node_ports = limited_node_ports(platform);
+            firewall.service_addresses = service_addresses(platform);
         } else if requirements.host.has_role(Role::Lb) {
             // A node needs conntrack for its Services, and kube-proxy sizes the table. Nothing does on a balancer.
-            let ports =
-                listeners().flat_map(|it| [Some(it.port), Some(it.node_port), it.health_check_node_port]);
-            firewall
-                .untracked_ports
-                .extend(ports.flatten().chain([platform.balanced_port(), platform.network.api_port]));
+            firewall.untracked_ports = haproxy_ports(platform);
         }
 
         Some(firewall)
@@ -100,59 +65,152 @@ impl HostFirewall {
 
     /// Whether any other machine may reach this port.
     pub fn is_open(&self, port: PortRange) -> bool {
-        let mut rules = self.rules.iter().filter(|rule| (rule.protocol == Protocol::Udp) == port.is_udp);
-        rules.any(|rule| rule.ports.is_some_and(|(first, last)| (first..=last).contains(&port.first)))
+        self.ranges_with(port).next().is_some()
     }
 
     /// Whether a rule is meant for this port. The one for an unknown pod network has all ports, but admits only the hosts.
     pub fn has_rule_for(&self, port: PortRange) -> bool {
-        let rules = self.rules.iter().filter(|rule| (rule.protocol == Protocol::Udp) == port.is_udp);
-        let mut ranges = rules.filter_map(|rule| rule.ports).filter(|range| *range != (1, u16::MAX));
-        ranges.any(|(first, last)| (first..=last).contains(&port.first))
+        self.ranges_with(port).any(|range| range != (1, u16::MAX))
+    }
+
+    /// Returns the first and last port of each rule that includes this port.
+    fn ranges_with(&self, port: PortRange) -> impl Iterator<Item = (u16, u16)> {
+        self.rules
+            .iter()
+            .filter(move |rule| (rule.protocol == Protocol::Udp) == port.is_udp)
+            .filter_map(|rule| rule.ports)
+            .filter(move |&(first, last)| (first..=last).contains(&port.first))
     }
 
     /// Returns the script that replaces the table in one transaction.
     pub fn script(&self) -> String {
-        let accepting =
-            |rules: &[Rule]| rules.iter().flat_map(|rule| accept_rules(rule, "inet")).collect::<String>();
-        let mut input = BASE_RULES.to_owned() + &accepting(&self.rules);
-
-        // With IPVS, the addresses of Services are the host's own.
-        for addresses in &self.service_addresses {
-            let protocol = if addresses.contains(':') { "ip6" } else { "ip" };
-            input += &format!("\t\t{protocol} daddr {addresses} accept comment \"Services\"\n");
-        }
-
-        let mut chains =
-            format!("\tchain input {{\n\t\ttype filter hook input priority 10; policy drop;\n{input}\t}}\n");
-
-        // kube-proxy translates a node port at priority -100, and the packet then passes no input chain.
-        let dropping = |rule: &Rule| {
-            Some(format!("\t\t{} dport {} drop\n", rule.protocol.name(), rule.port_range("-")?))
-        };
-        let drops: String = self.limited_node_ports.iter().filter_map(dropping).collect();
-        if !drops.is_empty() {
-            chains += &format!(
-                "\tchain node_ports {{\n\t\ttype filter hook prerouting priority -110;\n{BASE_RULES}{}{drops}\t}}\n",
-                accepting(&self.limited_node_ports),
-            );
-        }
-
-        let ports = self.untracked_ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
-        if !ports.is_empty() {
-            for hook in ["prerouting", "output"] {
-                let rules = ["dport", "sport"]
-                    .map(|field| format!("\t\ttcp {field} {{ {ports} }} notrack\n"))
-                    .concat();
-                chains += &format!(
-                    "\tchain untracked_{hook} {{\n\t\ttype filter hook {hook} priority -300;\n{rules}\t}}\n"
-                );
-            }
-        }
-
+        let chains = [self.input_chain(), self.node_ports_chain(), self.untracked_chains()].concat();
         format!(
             "# Managed by Bareplane: see firewall in bareplane-platform(5).\n{}table inet bareplane_host {{\n{chains}}}\n",
             Self::REMOVAL
         )
     }
+
+    fn input_chain(&self) -> String {
+        let mut rules = BASE_RULES.to_owned() + &accept_all(&self.rules);
+
+        // With IPVS, the addresses of Services are the host's own.
+        for addresses in &self.service_addresses {
+            let protocol = if addresses.contains(':') { "ip6" } else { "ip" };
+            rules += &format!("\t\t{protocol} daddr {addresses} accept comment \"Services\"\n");
+        }
+
+        format!("\tchain input {{\n\t\ttype filter hook input priority 10; policy drop;\n{rules}\t}}\n")
+    }
+
+    /// kube-proxy translates a node port at priority -100, and the packet then passes no input chain.
+    fn node_ports_chain(&self) -> String {
+        let mut drops = String::new();
+        for rule in &self.limited_node_ports {
+            if let Some(ports) = rule.port_range("-") {
+                drops += &format!("\t\t{} dport {ports} drop\n", rule.protocol.name());
+            }
+        }
+        if drops.is_empty() {
+            return String::new();
+        }
+
+        let accepts = accept_all(&self.limited_node_ports);
+        format!(
+            "\tchain node_ports {{\n\t\ttype filter hook prerouting priority -110;\n{BASE_RULES}{accepts}{drops}\t}}\n"
+        )
+    }
+
+    fn untracked_chains(&self) -> String {
+        if self.untracked_ports.is_empty() {
+            return String::new();
+        }
+
+        let ports = self.untracked_ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+        let rules = format!("\t\ttcp dport {{ {ports} }} notrack\n\t\ttcp sport {{ {ports} }} notrack\n");
+
+        let mut chains = String::new();
+        for hook in ["prerouting", "output"] {
+            chains += &format!(
+                "\tchain untracked_{hook} {{\n\t\ttype filter hook {hook} priority -300;\n{rules}\t}}\n"
+            );
+        }
+        chains
+    }
+}
+
+fn accept_all(rules: &[Rule]) -> String {
+    rules.iter().flat_map(|rule| accept_rules(rule, "inet")).collect()
+}
+
+fn listeners(platform: &Platform) -> impl Iterator<Item = &Listener> {
+    platform.load_balancing.iter().flat_map(|balancing| &balancing.listeners)
+}
+
+/// Returns the rules for a pod network that the user installs, and whose ports and protocols are unknown.
+fn unknown_pod_network_rules(platform: &Platform) -> [Rule; 3] {
+    let name = "pod network";
+    let hosts = host_cidrs(platform.hosts.iter());
+    let tcp = PortRange { first: 1, last: u16::MAX, is_udp: false };
+    let udp = PortRange { is_udp: true, ..tcp };
+    [
+        Rule::new(name, tcp, hosts.clone()),
+        Rule::new(name, udp, hosts.clone()),
+        Rule { name, protocol: Protocol::Other(4, "ipencap"), ports: None, source_cidrs: hosts },
+    ]
+}
+
+/// Returns a rule for each node port that the document limits to some networks. The platform itself keeps its access.
+fn limited_node_ports(platform: &Platform) -> Vec<Rule> {
+    let internal = internal_cidrs(platform);
+    let mut rules = Vec::new();
+
+    for listener in listeners(platform) {
+        // Listeners may share a node port, which is open if any of them is.
+        let is_open =
+            listeners(platform).any(|other| other.node_port == listener.node_port && other.allow.is_empty());
+        if !is_open {
+            let sources = [&internal[..], &listener.allow].concat();
+            rules.push(Rule::new("listener", PortRange::tcp(listener.node_port), sources));
+        }
+    }
+
+    let node_ports = platform.node_port_range();
+    for ports in platform.open_ports().iter().map(|open| open.port) {
+        let are_node_ports = node_ports.contains(&ports.first) && node_ports.contains(&ports.last);
+        if are_node_ports && let Some(allowed) = platform.port_limit(ports) {
+            rules.push(Rule::new("open", ports, [&internal[..], &allowed].concat()));
+        }
+    }
+
+    rules
+}
+
+/// Returns the addresses of the hosts and the pods.
+fn internal_cidrs(platform: &Platform) -> Vec<Cidr> {
+    // With IPv6, a balancer may connect from the virtual address.
+    let vips = platform.all_vips().filter_map(|vip| Cidr::enclosing(vip, Family::from_address(vip).bits()));
+    [host_cidrs(platform.hosts.iter()), vips.collect(), pod_cidrs(platform)].concat()
+}
+
+/// Returns the networks of Services, and the ranges that `MetalLB` gives to them.
+fn service_addresses(platform: &Platform) -> Vec<String> {
+    let networks = platform.network.service_cidr.into_iter().chain(platform.network.service_cidr6);
+    let mut addresses: Vec<_> = networks.map(|cidr| cidr.to_string()).collect();
+
+    let pool = platform.built_in_addon("metallb").map_or_default(|addon| addon.value("addresses"));
+    if let Some(ranges) = pool.as_array() {
+        addresses.extend(ranges.iter().filter_map(|range| range.as_str().map(str::to_owned)));
+    }
+    addresses
+}
+
+/// Returns the ports of haproxy's clients and servers.
+fn haproxy_ports(platform: &Platform) -> BTreeSet<u16> {
+    let mut ports = BTreeSet::from([platform.balanced_port(), platform.network.api_port]);
+    for listener in listeners(platform) {
+        ports.extend([listener.port, listener.node_port]);
+        ports.extend(listener.health_check_node_port);
+    }
+    ports
 }
