@@ -1,12 +1,14 @@
 //! Reads, caches and writes the parameters below a prefix for plan, apply and undo.
 
+mod write;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::{Duration, SystemTime};
 
-use aws::{ApiError, ErrorClass};
+use aws::ApiError;
 use aws_options::ServiceClient;
-use aws_options::change::{WriteTimes, parse_epoch_time, parse_tags, refuse_owned, ssm_tags};
+use aws_options::change::{WriteTimes, parse_epoch_time, refuse_owned, ssm_tags};
 use cli::{Context, Error, Result};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
@@ -17,10 +19,9 @@ use crate::document::Secret;
 use crate::name::Prefix;
 use crate::parameter::{ADVANCED_TIER, SECURE_STRING};
 use crate::settings::{
-    default_value, has_fields, is_stuck_in_tier, is_up_to_date, merge, put_request, source_version,
-    with_ownership_tags,
+    default_value, has_fields, is_stuck_in_tier, is_up_to_date, merge, with_ownership_tags,
 };
-use crate::tags::{self, OWNER_TAG, RESETTABLE_FIELDS, other_owner};
+use crate::tags::{OWNER_TAG, RESETTABLE_FIELDS, other_owner};
 
 const TIER_RULE: Rule =
     Rule::new("ssm-params", "tier", Severity::Low, "AWS cannot make an advanced parameter standard")
@@ -30,12 +31,8 @@ const ORPHAN_RULE: Rule =
         .fix("remove it with --prune");
 
 const MAX_NAMES_PER_REQUEST: usize = 10;
-/// The maximum number of attempts for a write whose response is lost.
-const MAX_WRITE_ATTEMPTS: u32 = 4;
 /// The maximum number of polls until a write becomes visible.
 const MAX_POLLS: u32 = 8;
-/// The data type whose values AWS validates asynchronously, by looking up the AMI.
-const IMAGE_DATA_TYPE: &str = "aws:ec2:image";
 
 /// The subcommand that a store serves.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -121,10 +118,15 @@ impl Store {
     fn is_current(&self, listing: &[ParameterMetadata]) -> bool {
         let versions: BTreeMap<_, _> =
             listing.iter().map(|metadata| (&metadata.name, metadata.version)).collect();
-        self.written_versions.iter().all(|(name, written)| match versions.get(name) {
-            Some(listed) => written.is_some_and(|written| *listed >= written),
-            None => written.is_none(),
+        self.written_versions.iter().all(|(name, written)| match written {
+            Some(written) => versions.get(name).is_some_and(|listed| listed >= written),
+            None => !versions.contains_key(name),
         })
+    }
+
+    /// Returns the schedule of reads that wait for a write to appear.
+    fn polls(&self) -> process::Retry {
+        self.client.retry(Duration::from_millis(100), Duration::from_secs(2)).max_attempts(MAX_POLLS + 1)
     }
 
     fn load_parameters(&mut self) -> Result<()> {
@@ -137,14 +139,11 @@ impl Store {
 
         let mut live_parameters = BTreeMap::new();
         for metadata in listing {
-            let mut object = json!(metadata).as_object().cloned().unwrap_or_default();
-            object.retain(|field, value| !value.is_null() && *value != default_value(field));
-            if metadata.r#type == SECURE_STRING {
-                object.insert("Version".to_owned(), metadata.version.into());
+            if let Some(time) = parse_epoch_time(&metadata.last_modified_date) {
+                self.modified_at.insert(metadata.name.clone(), time);
             }
-            let modified_at = parse_epoch_time(&metadata.last_modified_date);
-            self.modified_at.extend(modified_at.map(|time| (metadata.name.clone(), time)));
-            live_parameters.insert(metadata.name, Value::Object(object));
+            let settings = live_settings(&metadata);
+            live_parameters.insert(metadata.name, settings);
         }
 
         let request = json!({"Path": self.prefix.to_string(), "Recursive": true, "MaxResults": 10});
@@ -181,8 +180,10 @@ impl Store {
             let request = json!({"Names": batch, "WithDecryption": true});
             let parameters = self.client.call_paginated::<Parameter>("GetParameters", &request, "Parameters");
             for parameter in parameters.context("comparing secrets")? {
-                let secret = secrets.get(&parameter.name).filter(|secret| parameter.value == secret.value);
-                if let (Some(live), Some(secret)) = (self.live_parameters.get_mut(&parameter.name), secret) {
+                if let Some(secret) = secrets.get(&parameter.name)
+                    && secret.value == parameter.value
+                    && let Some(live) = self.live_parameters.get_mut(&parameter.name)
+                {
                     live["Secret"] = (&*secret.source).into();
                 }
             }
@@ -193,102 +194,13 @@ impl Store {
         Ok(())
     }
 
+    /// Returns the value that the document gives a secret.
+    fn secret_value(&self, name: &str) -> Option<&str> {
+        self.secrets.get(name).map(|secret| secret.value.as_str())
+    }
+
     fn secret_version(&self, name: &str) -> Option<u64> {
         self.live_parameters.get(name)?["Version"].as_u64()
-    }
-
-    fn read_secret_version(&mut self, name: &str, version: u64) -> Result<String> {
-        let request = json!({"Name": format!("{name}:{version}"), "WithDecryption": true});
-        Ok(self.get_parameter(&request).context(format!("reading version {version} of {name}"))?.value)
-    }
-
-    /// Writes a parameter and its tags.
-    fn put_tagged(&mut self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
-        let Some(live) = self
-            .live_parameters
-            .get(name)
-            .filter(|live| live["Tags"].is_object() && object["Tags"].is_object())
-        else {
-            return self.put_parameter(name, object);
-        };
-
-        let context = format!("tagging {name}");
-        let old_tags = parse_tags(&live["Tags"]);
-        let transitional_tags = tags::transitional_tags(live, object);
-        tags::update(&mut self.client, name, &old_tags, &transitional_tags).context(&context)?;
-
-        let refusal = self.put_parameter(name, object)?;
-        let new_tags = if refusal.is_some() { old_tags } else { parse_tags(&object["Tags"]) };
-        tags::update(&mut self.client, name, &transitional_tags, &new_tags).context(&context)?;
-        Ok(refusal)
-    }
-
-    /// Writes a parameter. After a lost response it reads the value back before retrying, because each write
-    /// creates a version.
-    fn put_parameter(&mut self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
-        let context = format!("writing {name}");
-        let is_secret = object["Type"] == SECURE_STRING;
-        let new_value = match self.secrets.get(name) {
-            Some(secret) if is_secret => secret.value.clone(),
-            None if is_secret => {
-                self.read_secret_version(name, source_version(object, self.live_parameters.get(name)))?
-            }
-            _ => object["Value"].as_str().unwrap_or_default().to_owned(),
-        };
-
-        let mut body = put_request(name, object, &new_value, self.live_parameters.get(name));
-        let tags = tags::for_creation(object);
-        if !self.live_parameters.contains_key(name) && !tags.is_empty() {
-            body["Tags"] = tags.into();
-        }
-
-        let mut attempts = 0;
-        loop {
-            let error = match self.client.call_once("PutParameter", &body) {
-                Ok(_) if object["DataType"] == IMAGE_DATA_TYPE => {
-                    return self.wait_for_image_validation(name, &new_value);
-                }
-                Ok(response) => {
-                    self.written_versions
-                        .extend(response["Version"].as_u64().map(|version| (name.to_owned(), Some(version))));
-                    return Ok(None);
-                }
-                Err(error) => error,
-            };
-
-            if error.code.starts_with("AccessDenied")
-                && body.as_object_mut().and_then(|fields| fields.remove("Tags")).is_some()
-            {
-                tags::warn_untagged(name, &error);
-                continue;
-            }
-
-            attempts += 1;
-            match error.class {
-                ErrorClass::Network if attempts < MAX_WRITE_ATTEMPTS => {
-                    let request = json!({"Name": name, "WithDecryption": is_secret});
-                    match self.get_parameter(&request) {
-                        Ok(current) if current.value == new_value => return Ok(None),
-                        Err(read_error) if read_error.retry_reason().is_some() => {
-                            return Err(read_error).context(&context);
-                        }
-                        _ => {}
-                    }
-                }
-                ErrorClass::Rejected => return Ok(Some(rejection(name, &error, is_secret))),
-                _ if error.code.starts_with("AccessDenied") => {
-                    return Ok(Some(rejection(name, &error, is_secret)));
-                }
-                _ => return Err(error).context(&context),
-            }
-        }
-    }
-}
-
-impl Store {
-    /// Returns the schedule of reads that wait for a write to appear.
-    fn polls(&self) -> process::Retry {
-        self.client.retry(Duration::from_millis(100), Duration::from_secs(2)).max_attempts(MAX_POLLS + 1)
     }
 
     /// Loads the tags of a live parameter, but only if they can affect the plan: each parameter costs a
@@ -298,19 +210,15 @@ impl Store {
             return Ok(());
         };
 
-        let desired_parameter = self.desired_parameters.get(name);
-        let is_omitted = |field: &str| {
-            desired_parameter.is_some_and(|desired_parameter| desired_parameter[field].is_null())
-                && !live[field].is_null()
-        };
-        let omitted_fields: Vec<_> =
-            RESETTABLE_FIELDS.into_iter().filter(|field| is_omitted(field)).collect();
-        let has_omitted = !omitted_fields.is_empty() || (is_omitted("Tier") && live["Tier"] == ADVANCED_TIER);
-
-        if !has_omitted
-            && desired_parameter.is_some_and(|desired_parameter| is_up_to_date(live, desired_parameter))
-        {
-            return Ok(());
+        // Only the tags tell whether an earlier document has set what this one omits.
+        let mut omitted_fields = Vec::new();
+        if let Some(desired) = self.desired_parameters.get(name) {
+            let is_omitted = |field: &str| desired[field].is_null() && !live[field].is_null();
+            omitted_fields.extend(RESETTABLE_FIELDS.into_iter().filter(|field| is_omitted(field)));
+            let is_tier_omitted = is_omitted("Tier") && live["Tier"] == ADVANCED_TIER;
+            if omitted_fields.is_empty() && !is_tier_omitted && is_up_to_date(live, desired) {
+                return Ok(());
+            }
         }
 
         match ssm_tags(&mut self.client, "Parameter", name)? {
@@ -330,39 +238,66 @@ impl Store {
         self.live_parameters.keys().filter(|name| !declared_names.contains(name)).cloned().collect()
     }
 
-    /// Polls until an `aws:ec2:image` value is visible, because `PutParameter` succeeds before AWS has
-    /// validated the AMI. Returns a rejection if it never appears.
-    fn wait_for_image_validation(&mut self, name: &str, value: &str) -> Result<Option<RefusedChange>> {
-        let mut polls = self.polls();
-        loop {
-            match self.get_parameter(&json!({"Name": name})) {
-                Ok(current) if current.value == value => return Ok(None),
-                Err(error) if error.code != "ParameterNotFound" => {
-                    return Err(error).context(format!("reading {name}"));
-                }
-                _ => {}
-            }
-            if polls.wait(None).is_err() {
-                break;
+    /// Returns those of the names that no other document owns, and warns of the rest.
+    fn prunable_names(&mut self, names: Vec<String>) -> Result<Vec<String>> {
+        let prefix = self.prefix.to_string();
+        let mut prunable = Vec::new();
+        for name in names {
+            let live = self.read(&name)?;
+            match live.and_then(|live| other_owner(&live, &prefix)) {
+                Some(owner) => cli::warn(format!("{name} is kept: it belongs to {owner}")),
+                None => prunable.push(name),
             }
         }
+        Ok(prunable)
+    }
 
-        let reason = format!("{value} was not taken: no such image, or none of this account");
-        // Without this permission, AWS silently drops the value in the same way: boto/boto3#3588.
-        let fix = Some("check the image, and that the credentials allow ec2:DescribeImages".to_owned());
-        Ok(Some(RefusedChange { name: name.to_owned(), reason, fix }))
+    /// Reports the advanced parameters that the document would have standard.
+    fn tier_findings(&mut self, desired: &[DesiredObject]) -> Result<Vec<Finding>> {
+        let mut findings = Vec::new();
+        for DesiredObject { name, object } in desired {
+            let is_advanced =
+                self.live_parameters.get(name).is_some_and(|live| live["Tier"] == ADVANCED_TIER);
+            if !is_advanced {
+                continue;
+            }
+
+            let Some(live) = self.read(name)? else { continue };
+            let Some(object) = object else { continue };
+            if is_stuck_in_tier(&live, object, self.secret_value(name)) {
+                findings
+                    .push(TIER_RULE.pass_if(name, false).with_current("advanced").with_expected("standard"));
+            }
+        }
+        Ok(findings)
+    }
+
+    /// Reports the parameters that an earlier version of the document has created, and that it no longer names.
+    fn orphan_findings(&mut self, desired: &[DesiredObject]) -> Result<Vec<Finding>> {
+        let undeclared_names = self.undeclared_names(desired);
+        if undeclared_names.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let prefix = self.prefix.to_string();
+        let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [prefix]});
+        let listing = self.describe_parameters(Some(filter));
+        let owned = aws_options::change::optional_tags(listing, &prefix)?.unwrap_or_default();
+        let owned_names: BTreeSet<_> = owned.into_iter().map(|metadata| metadata.name).collect();
+
+        let orphans = undeclared_names.iter().filter(|name| owned_names.contains(name.as_str()));
+        Ok(orphans.map(|name| ORPHAN_RULE.finding(name, Status::Warn)).collect())
     }
 }
 
-/// Converts an API error into a rejected change. For a secret, only the error code is reported, because the
-/// message may quote the value.
-fn rejection(name: &str, error: &ApiError, is_secret: bool) -> RefusedChange {
-    let reason = if is_secret { error.code.clone() } else { error.to_string() };
-    let fix = match &*error.code {
-        "ParameterMaxVersionLimitExceeded" => Some("move the label away from its oldest version".to_owned()),
-        _ => None,
-    };
-    RefusedChange { name: name.to_owned(), reason, fix }
+/// Returns the settings of a parameter that differ from their defaults, and the version of a secret.
+fn live_settings(metadata: &ParameterMetadata) -> Value {
+    let mut settings = json!(metadata).as_object().cloned().unwrap_or_default();
+    settings.retain(|field, value| !value.is_null() && *value != default_value(field));
+    if metadata.r#type == SECURE_STRING {
+        settings.insert("Version".to_owned(), metadata.version.into());
+    }
+    Value::Object(settings)
 }
 
 impl ObjectServer for Store {
@@ -380,13 +315,15 @@ impl ObjectServer for Store {
                 Error::invalid(format!("reading {name}"), reason).hint("the last apply had another --prefix")
             );
         }
+
         if self.is_stale {
             self.load_parameters()?;
         }
-
         self.load_tags(name)?;
+
         let mut live_parameter = self.live_parameters.get(name).cloned();
-        if let (Some(live_parameter), Some(version)) = (&mut live_parameter, self.restored_versions.get(name))
+        if let Some(live_parameter) = &mut live_parameter
+            && let Some(version) = self.restored_versions.get(name)
         {
             live_parameter["Version"] = (*version).into();
         }
@@ -421,12 +358,13 @@ impl ObjectServer for Store {
                 self.remove(name)?;
                 continue;
             };
-            match (self.put_tagged(name, object)?, object["Version"].as_u64()) {
-                (Some(refused), _) => refusals.push(refused),
-                (None, Some(version)) if self.options.mode == Mode::Undo => {
-                    self.restored_versions.insert(name.clone(), version);
-                }
-                (None, _) => {}
+
+            if let Some(refusal) = self.put_tagged(name, object)? {
+                refusals.push(refusal);
+            } else if self.options.mode == Mode::Undo
+                && let Some(version) = object["Version"].as_u64()
+            {
+                self.restored_versions.insert(name.clone(), version);
             }
         }
 
@@ -447,8 +385,7 @@ impl ObjectServer for Store {
         live: Option<&Value>,
         desired: &Value,
     ) -> std::result::Result<Value, RefusedChange> {
-        let secret = self.secrets.get(name);
-        match merge(live, desired, secret.map(|secret| &*secret.value)) {
+        match merge(live, desired, self.secret_value(name)) {
             Ok(merged) => Ok(with_ownership_tags(merged, live, desired, &self.prefix.to_string())),
             Err((reason, fix)) => {
                 Err(RefusedChange { name: name.to_owned(), reason, fix: fix.map(str::to_owned) })
@@ -459,29 +396,12 @@ impl ObjectServer for Store {
     fn list_orphans(&mut self, desired: &[DesiredObject]) -> Result<Vec<String>> {
         let undeclared_names = self.undeclared_names(desired);
         if self.options.prune {
-            let mut names_to_prune = Vec::new();
-            for name in undeclared_names {
-                match self.read(&name)?.and_then(|live| other_owner(&live, &self.prefix.to_string())) {
-                    Some(owner) => cli::warn(format!("{name} is kept: it belongs to {owner}")),
-                    None => names_to_prune.push(name),
-                }
-            }
-            return Ok(names_to_prune);
+            return self.prunable_names(undeclared_names);
         }
 
         if self.options.mode == Mode::Inspect && !undeclared_names.is_empty() {
-            let examples: Vec<_> = undeclared_names.iter().take(5).map(String::as_str).collect();
-            let ellipsis = if undeclared_names.len() > examples.len() { ", …" } else { "" };
-            cli::warn_with_hint(
-                format!(
-                    "{} not in the document: {}{ellipsis}",
-                    count_phrase(undeclared_names.len()),
-                    examples.join(", ")
-                ),
-                "remove them with --prune",
-            );
+            warn_of_undeclared(&undeclared_names);
         }
-
         Ok(Vec::new())
     }
 
@@ -493,6 +413,7 @@ impl ObjectServer for Store {
             let owner = other_owner(live, &self.prefix.to_string())?;
             return Some(refuse_owned(name, &owner));
         }
+
         if live["Type"] != SECURE_STRING || self.options.prune_secrets {
             return None;
         }
@@ -505,32 +426,10 @@ impl ObjectServer for Store {
     }
 
     fn unresolved_findings(&mut self, desired: &[DesiredObject]) -> Result<Vec<Finding>> {
-        let mut findings = Vec::new();
-        for DesiredObject { name, object } in desired {
-            let is_advanced =
-                self.live_parameters.get(name).is_some_and(|live| live["Tier"] == ADVANCED_TIER);
-            if is_advanced
-                && let (Some(live), Some(object)) = (self.read(name)?, object)
-                && is_stuck_in_tier(&live, object, self.secrets.get(name).map(|secret| &*secret.value))
-            {
-                findings
-                    .push(TIER_RULE.pass_if(name, false).with_current("advanced").with_expected("standard"));
-            }
+        let mut findings = self.tier_findings(desired)?;
+        if !self.options.prune {
+            findings.extend(self.orphan_findings(desired)?);
         }
-
-        let undeclared_names = self.undeclared_names(desired);
-        if !self.options.prune && !undeclared_names.is_empty() {
-            let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [self.prefix.to_string()]});
-            let owned = aws_options::change::optional_tags(
-                self.describe_parameters(Some(filter)),
-                &self.prefix.to_string(),
-            )?;
-            let owned_names: BTreeSet<_> =
-                owned.into_iter().flatten().map(|metadata| metadata.name).collect();
-            let orphans = undeclared_names.iter().filter(|name| owned_names.contains(name.as_str()));
-            findings.extend(orphans.map(|name| ORPHAN_RULE.finding(name, Status::Warn)));
-        }
-
         Ok(findings)
     }
 
@@ -539,6 +438,15 @@ impl ObjectServer for Store {
     }
 }
 
-fn count_phrase(count: usize) -> String {
-    if count == 1 { "1 parameter is".to_owned() } else { format!("{count} parameters are") }
+fn warn_of_undeclared(names: &[String]) {
+    const MAX_EXAMPLES: usize = 5;
+
+    let count = names.len();
+    let subject = if count == 1 { "1 parameter is".to_owned() } else { format!("{count} parameters are") };
+    let examples = names[..count.min(MAX_EXAMPLES)].join(", ");
+    let ellipsis = if count > MAX_EXAMPLES { ", …" } else { "" };
+    cli::warn_with_hint(
+        format!("{subject} not in the document: {examples}{ellipsis}"),
+        "remove them with --prune",
+    );
 }
