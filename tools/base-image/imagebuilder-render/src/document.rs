@@ -177,7 +177,7 @@ fn parse_image(root: &Field) -> Option<Image> {
     });
     let mut names: Vec<_> = custom_names.collect();
     names.sort();
-    if names.windows(2).any(|pair| pair[0] == pair[1]) {
+    if names.array_windows().any(|[name, next]| name == next) {
         root.report("two components have the same name");
     }
 

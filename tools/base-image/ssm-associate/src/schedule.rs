@@ -33,7 +33,7 @@ fn validate_cron(fields: &str) -> Result<Option<&'static str>, String> {
 
     let cron = Cron::parse(&fields)?;
     let minutes: Vec<_> = cron.minutes.iter().collect();
-    if minutes.windows(2).any(|pair| pair[1] - pair[0] < MIN_INTERVAL_MINUTES) {
+    if minutes.array_windows().any(|&[minute, next]| next - minute < MIN_INTERVAL_MINUTES) {
         return Err("an association runs at most every 30 minutes".into());
     }
 

@@ -106,7 +106,7 @@ impl HolderWatcher {
 /// Returns the intervals in which a node certainly held the VIP: those between two consecutive positive
 /// observations. A handover between two observations therefore never counts as a duplicate.
 fn holding_intervals(observations: &[Observation]) -> impl Iterator<Item = (Duration, Duration)> {
-    observations.windows(2).filter_map(|pair| match pair {
+    observations.array_windows().filter_map(|pair| match pair {
         [(from, Some(true)), (to, Some(true))] => Some((*from, *to)),
         _ => None,
     })

@@ -119,7 +119,7 @@ fn waives_password(check: SudoCheck, line: &str) -> bool {
         SudoCheck::Password => {
             words.contains(&"NOPASSWD") || (words.first() == Some(&"permit") && words.contains(&"nopass"))
         }
-        SudoCheck::Authenticate => words.windows(2).any(|pair| match pair {
+        SudoCheck::Authenticate => words.array_windows().any(|pair| match pair {
             ["!", "authenticate"] => true,
             [before, "exempt_group"] => *before != "!",
             _ => false,

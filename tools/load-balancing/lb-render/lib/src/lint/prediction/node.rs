@@ -329,6 +329,6 @@ fn watcher_command(unit: &SourceFile, path: &str) -> Option<Vec<String>> {
     let mut commands = exec_starts.map(split_words);
     commands.find(|words| {
         let watches = words.iter().any(|word| word == "--watch");
-        watches && words.windows(2).any(|pair| pair[0] == "--track-file" && pair[1] == path)
+        watches && words.array_windows().any(|[option, value]| *option == "--track-file" && *value == path)
     })
 }

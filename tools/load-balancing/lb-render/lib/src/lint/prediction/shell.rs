@@ -180,11 +180,11 @@ impl ScriptAnalyzer<'_> {
 
     fn exits_with_failure(&self, line: &str) -> bool {
         let tokens = split_words(line);
-        let is_failing_exit = |pair: &[String]| {
-            pair[0] == "exit"
-                && pair[1].trim_end_matches([';', '}']).parse::<u8>().is_ok_and(|status| status != 0)
+        let is_failing_exit = |[command, status]: &[String; 2]| {
+            command == "exit"
+                && status.trim_end_matches([';', '}']).parse::<u8>().is_ok_and(|status| status != 0)
         };
-        tokens.windows(2).any(is_failing_exit)
+        tokens.array_windows().any(is_failing_exit)
             || tokens.first().is_some_and(|first| self.failing_functions.contains(first))
     }
 
