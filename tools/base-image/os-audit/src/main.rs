@@ -112,7 +112,7 @@ mod facts;
 mod rules;
 mod system;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use ci_options::gate::{JunitArgs, TestCase};
@@ -164,6 +164,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let mut rules = load_rules(args)?;
     let (target, system) = open_system(args)?;
+
+    // A new file must not break any file rule of the profile, so these are collected before the selection.
     let mut facts = Facts::new(&system, args.moment.time());
     for rule in &rules {
         if let Check::File(access) = &rule.check {
@@ -171,20 +173,17 @@ fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         }
     }
 
-    rules.retain(|rule| {
-        (args.only.is_empty() || args.only.contains(&rule.id)) && !args.skip.contains(&rule.id)
-    });
+    if !args.only.is_empty() {
+        rules.retain(|rule| args.only.contains(&rule.id));
+    }
+    rules.retain(|rule| !args.skip.contains(&rule.id));
 
-    let mut findings: Vec<_> =
-        rules.iter().flat_map(|rule| checks::evaluate(rule, &target, &facts)).collect();
+    let mut findings = Vec::new();
+    for rule in &rules {
+        findings.extend(checks::evaluate(rule, &target, &facts));
+    }
     if let Some(root) = &args.root {
-        let fix =
-            format!("`os-harden apply --root {}`", values::quoting::shell_word(&root.display().to_string()));
-        let fixable =
-            findings.iter_mut().filter(|result| result.finding.fix.as_deref() == Some(checks::HARDEN));
-        for result in fixable {
-            result.finding.fix = Some(fix.clone());
-        }
+        add_root_to_fixes(&mut findings, root);
     }
 
     cases.extend(findings.iter().map(|result| TestCase::from(&result.finding)));
@@ -194,12 +193,28 @@ fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
 
     let summary = summarize(args, target, &facts, &findings);
     out.emit(&summary)?;
+
     if summary.not_applicable == findings.len() as u64 {
-        let reason = "no rule applies here";
-        return Err(Error::invalid(format!("judging {}", summary.target), reason)
-            .hint("is this the root folder of a system?"));
+        return Err(not_a_system(&summary.target, "no rule applies here"));
     }
-    Ok(Answer::from(!findings.iter().any(|result| result.finding.is_failing())))
+
+    let has_failures = findings.iter().any(|result| result.finding.is_failing());
+    Ok(Answer::from(!has_failures))
+}
+
+/// Points the fixes that name os-harden at the audited folder, instead of this machine.
+fn add_root_to_fixes(findings: &mut [AuditFinding], root: &Path) {
+    let root = root.display().to_string();
+    let fix = format!("`os-harden apply --root {}`", values::quoting::shell_word(&root));
+    for result in findings {
+        if result.finding.fix.as_deref() == Some(checks::HARDEN) {
+            result.finding.fix = Some(fix.clone());
+        }
+    }
+}
+
+fn not_a_system(target: &str, reason: &str) -> Error {
+    Error::invalid(format!("judging {target}"), reason).hint("is this the root folder of a system?")
 }
 
 /// Returns the rules of the selected profile. A user's rule replaces the built-in rule with the same ID.
@@ -207,6 +222,7 @@ fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
     let mut rules = rules::parse(rules::BUILTIN_RULES)
         .map_err(|problems| Error::invalid_all("reading the rules", problems))?;
     rules.extend(rules::node_prep_rules());
+
     for input in &args.rules {
         for rule in input.parse_document(rules::parse)? {
             match rules.iter_mut().find(|existing| existing.id == rule.id) {
@@ -217,11 +233,12 @@ fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
     }
 
     rules.retain(|rule| rule.profiles.contains(&args.profile));
-    let unknown_rule =
-        args.only.iter().chain(&args.skip).find(|name| rules.iter().all(|rule| rule.id != **name));
-    if let Some(name) = unknown_rule {
-        let reason = format!("the profile {} has no rule {name}", args.profile.name());
-        return Err(Error::invalid("reading arguments", reason));
+
+    for name in args.only.iter().chain(&args.skip) {
+        if rules.iter().all(|rule| rule.id != *name) {
+            let reason = format!("the profile {} has no rule {name}", args.profile.name());
+            return Err(Error::invalid("reading arguments", reason));
+        }
     }
     Ok(rules)
 }
@@ -232,7 +249,8 @@ fn open_system(args: &Args) -> cli::Result<(String, System)> {
     if let Some(location) = &args.image {
         let context = format!("reading {location}");
         let image = location.open_image(None).context(&context)?;
-        return Ok((location.to_string(), System::from_image(&image).context(context)?));
+        let system = System::from_image(&image).context(context)?;
+        return Ok((location.to_string(), system));
     }
 
     if let Some(root) = &args.root {
@@ -240,19 +258,21 @@ fn open_system(args: &Args) -> cli::Result<(String, System)> {
         let system = System::from_tree(root).context(format!("reading {name}"))?;
         // Unset values have their defaults, so an arbitrary directory would pass half of the rules.
         if !system.exists("/etc") && !system.exists("/usr") {
-            let error = Error::invalid(format!("judging {name}"), "there is no /etc in it, and no /usr");
-            return Err(error.hint("is this the root folder of a system?"));
+            return Err(not_a_system(&name, "there is no /etc in it, and no /usr"));
         }
         return Ok((name, system));
     }
 
-    Ok((cli::host_name(None)?, System::from_host().context("reading this machine")?))
+    let name = cli::host_name(None)?;
+    let system = System::from_host().context("reading this machine")?;
+    Ok((name, system))
 }
 
 fn summarize(args: &Args, target: String, facts: &Facts, findings: &[AuditFinding]) -> Audit {
     let count_status =
         |status| findings.iter().filter(|result| result.finding.status == status).count() as u64;
     let distro = facts.release().ok().flatten();
+    let root = args.root.as_ref().and_then(|root| root.canonicalize().ok());
 
     Audit {
         target,
@@ -265,7 +285,7 @@ fn summarize(args: &Args, target: String, facts: &Facts, findings: &[AuditFindin
         unknown: count_status(Status::Unknown),
         not_applicable: count_status(Status::NotApplicable),
         unseen: facts.system.skipped_dirs.clone(),
-        root: args.root.as_ref().and_then(|root| Some(root.canonicalize().ok()?.display().to_string())),
+        root: root.map(|root| root.display().to_string()),
         machine_id_sha256: hardening::machine_id_sha256(facts.system),
     }
 }
