@@ -172,52 +172,70 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let catalogue = Catalogue::read(&args.actions)?;
-    let trail = match &args.cloudtrail[..] {
-        [] => None,
-        paths => Some(Trail::read(paths, args.principal.as_deref(), &catalogue)?),
-    };
+    let mut trail = None;
+    if !args.cloudtrail.is_empty() {
+        trail = Some(Trail::read(&args.cloudtrail, args.principal.as_deref(), &catalogue)?);
+    }
+
     let Inputs { files: mut sources, mut findings, errors, .. } = Inputs::read(&args.policies)?;
     for source in &mut sources {
         args.kind.apply_to(&mut source.policy_file);
     }
-
     findings.extend(sources.iter().flat_map(check_completeness));
+
     let identities = identities(&sources, args.one_role);
     if let Some(action) = &args.who_can {
-        let access: Vec<_> = identities.iter().flat_map(|identity| identity.access(action)).collect();
-        for record in &access {
-            out.emit(record)?;
-        }
-        for finding in findings.iter().filter(|finding| !args.skip.contains(&finding.check)) {
-            let detail = finding.current.as_ref().map_or_default(|current| format!(" ({current})"));
-            cli::warn(format!("{}: {}{detail}", finding.target, finding.why));
-        }
-        return conclude(Answer::from(!access.is_empty()), !access.is_empty(), errors);
+        let is_allowed = print_access(&identities, action, out)?;
+        findings.retain(|finding| !args.skip.contains(&finding.check));
+        findings.iter().for_each(warn_of_finding);
+        return conclude(Answer::from(is_allowed), is_allowed, errors);
     }
 
-    let shared_denies = identities.first().filter(|_| args.one_role).map_or_default(Identity::denies);
-    findings.extend(
-        sources.iter().flat_map(|source| check_file(source, &shared_denies, trail.as_ref(), &catalogue)),
-    );
+    // A Deny in one policy of a role applies to all others.
+    let shared_denies = if args.one_role { identities[0].denies() } else { Vec::new() };
+    for source in &sources {
+        findings.extend(check_policies(source, &shared_denies, trail.as_ref(), &catalogue));
+        findings.extend(check_sizes(source));
+    }
     findings.extend(identities.iter().flat_map(Identity::check_escalation));
+
     findings.retain(|finding| !args.skip.contains(&finding.check));
     findings.sort_by(|a, b| (&a.file, a.line, &a.check).cmp(&(&b.file, b.line, &b.check)));
     cases.extend(findings.iter().map(TestCase::from));
-
     let answer = out.emit_findings(&findings)?;
+
     if args.minimal
-        && let Some(trail) = trail
+        && let Some(trail) = &trail
     {
-        for InputFile { name, policy_file } in &sources {
-            let smaller_policies =
-                policy_file.policies.iter().filter_map(|policy| usage::minimize(policy, name, &trail));
-            for policy in smaller_policies {
-                out.emit(&policy)?;
-            }
-        }
+        print_smaller_policies(&sources, trail, out)?;
     }
 
     conclude(answer, answer == Answer::No, errors)
+}
+
+/// Prints who may perform an action. Returns whether anyone may.
+fn print_access(identities: &[Identity], action: &str, out: &mut Out) -> cli::Result<bool> {
+    let records: Vec<_> = identities.iter().flat_map(|identity| identity.access(action)).collect();
+    for record in &records {
+        out.emit(record)?;
+    }
+    Ok(!records.is_empty())
+}
+
+fn warn_of_finding(finding: &Finding) {
+    let detail = finding.current.as_ref().map_or_default(|current| format!(" ({current})"));
+    cli::warn(format!("{}: {}{detail}", finding.target, finding.why));
+}
+
+fn print_smaller_policies(sources: &[InputFile], trail: &Trail, out: &mut Out) -> cli::Result<()> {
+    for InputFile { name, policy_file } in sources {
+        for policy in &policy_file.policies {
+            if let Some(smaller) = usage::minimize(policy, name, trail) {
+                out.emit(&smaller)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Logs the errors of unreadable files. The last one ends the run, unless no other file could change the answer.
@@ -226,7 +244,11 @@ fn conclude(answer: Answer, is_final: bool, mut errors: Vec<cli::Error>) -> cli:
     for error in &errors {
         cli::warn(error.to_string());
     }
-    last_error.map_or(Ok(answer), Err)
+
+    match last_error {
+        Some(error) => Err(error),
+        None => Ok(answer),
+    }
 }
 
 impl PolicyKindArg {
@@ -237,9 +259,13 @@ impl PolicyKindArg {
             Self::Group => PolicyKind::Group,
             Self::Role => PolicyKind::Role,
         };
-        if policy_file.account.is_none() {
-            for policy in policy_file.policies.iter_mut().filter(|policy| policy.kind == PolicyKind::Managed)
-            {
+
+        // An account or a template names the kind of each policy.
+        if policy_file.account.is_some() {
+            return;
+        }
+        for policy in &mut policy_file.policies {
+            if policy.kind == PolicyKind::Managed {
                 policy.kind = kind;
             }
         }
@@ -249,98 +275,115 @@ impl PolicyKindArg {
 /// Groups policies by identity: the users, groups and roles of an account or template, and one identity per
 /// standalone policy.
 fn identities(sources: &[InputFile], one_role: bool) -> Vec<Identity<'_>> {
-    let mut identities = Vec::new();
-    for InputFile { name, policy_file } in sources {
-        let mut attached_indexes = BTreeSet::new();
-        for entity in policy_file.account.iter().flat_map(|account| &account.identities) {
-            attached_indexes.extend(entity.policies.iter().copied().chain(entity.boundary.flatten()));
-            identities.push(Identity {
-                name: entity.name.clone(),
-                policies: entity
-                    .policies
-                    .iter()
-                    .map(|index| (&**name, &policy_file.policies[*index]))
-                    .collect(),
-                boundary: entity.boundary.flatten().map(|index| &policy_file.policies[index]),
-                own_resources: &entity.own_resources,
-            });
-        }
+    let identities = sources.iter().flat_map(identities_of_file);
+    if !one_role {
+        return identities.collect();
+    }
 
-        if policy_file.account.as_ref().is_none_or(|account| account.is_partial) {
-            let policies = policy_file.policies.iter().enumerate();
-            let standalone = policies
-                .filter(|(index, policy)| policy.is_identity_based() && !attached_indexes.contains(index));
-            identities.extend(standalone.map(|(_, policy)| Identity {
+    let policies = identities.flat_map(|identity| identity.policies).collect();
+    vec![Identity { name: "the role".to_owned(), policies, boundary: None, own_resources: &[] }]
+}
+
+fn identities_of_file(InputFile { name, policy_file }: &InputFile) -> Vec<Identity<'_>> {
+    let policies = &policy_file.policies;
+    let mut identities = Vec::new();
+    let mut attached_indexes = BTreeSet::new();
+    for entity in policy_file.account.iter().flat_map(|account| &account.identities) {
+        let boundary_index = entity.boundary.flatten();
+        attached_indexes.extend(entity.policies.iter().copied().chain(boundary_index));
+        identities.push(Identity {
+            name: entity.name.clone(),
+            policies: entity.policies.iter().map(|index| (name.as_str(), &policies[*index])).collect(),
+            boundary: boundary_index.map(|index| &policies[index]),
+            own_resources: &entity.own_resources,
+        });
+    }
+
+    // In a complete account, a policy that is not attached grants nothing.
+    if policy_file.account.as_ref().is_some_and(|account| !account.is_partial) {
+        return identities;
+    }
+
+    for (index, policy) in policies.iter().enumerate() {
+        if policy.is_identity_based() && !attached_indexes.contains(&index) {
+            identities.push(Identity {
                 name: Location { file: name, pointer: &policy.pointer, line: policy.line }.target(),
                 policies: vec![(name, policy)],
                 boundary: None,
                 own_resources: &[],
-            }));
+            });
         }
-    }
-
-    if one_role {
-        let policies = identities.into_iter().flat_map(|identity| identity.policies).collect();
-        return vec![Identity { name: "the role".to_owned(), policies, boundary: None, own_resources: &[] }];
     }
     identities
 }
 
-fn check_file(
+fn check_policies(
     InputFile { name, policy_file }: &InputFile,
     shared_denies: &[&Statement],
     trail: Option<&Trail>,
     catalogue: &Catalogue,
 ) -> Vec<Finding> {
     let mut identities = policy_file.account.iter().flat_map(|account| &account.identities);
-    let account = identities.find_map(|identity| identity.arn.split(':').nth(4));
+    let account_id = identities.find_map(|identity| identity.arn.split(':').nth(4));
+
     let mut findings = Vec::new();
-    let mut size_by_owner = BTreeMap::new();
     for policy in &policy_file.policies {
-        findings.extend(statement::check(policy, name, account, shared_denies, catalogue));
-        findings.extend(trail.iter().flat_map(|trail| usage::check(policy, name, trail)));
-        if policy.is_aws_managed {
-            continue;
+        findings.extend(statement::check(policy, name, account_id, shared_denies, catalogue));
+        if let Some(trail) = trail {
+            findings.extend(usage::check(policy, name, trail));
         }
-        // The size limit applies to the sum of an identity's inline policies.
-        let owner = policy.pointer.find("PolicyList/").map_or(&*policy.pointer, |end| &policy.pointer[..end]);
-        let owner_size = size_by_owner.entry((owner, policy.kind)).or_insert((policy, 0));
-        owner_size.1 += policy.character_count();
+    }
+    findings
+}
+
+/// Reports the policies that are too long. The limit applies to the sum of an identity's inline policies.
+fn check_sizes(InputFile { name, policy_file }: &InputFile) -> Vec<Finding> {
+    // For each owner and kind, the first policy and the size of all.
+    let mut totals = BTreeMap::new();
+    for policy in policy_file.policies.iter().filter(|policy| !policy.is_aws_managed) {
+        let owner = match policy.pointer.split_once("PolicyList/") {
+            Some((owner, _)) => owner,
+            None => &policy.pointer,
+        };
+        let (_, size) = totals.entry((owner, policy.kind)).or_insert((policy, 0));
+        *size += policy.character_count();
     }
 
-    for ((_, kind), (policy, size)) in size_by_owner {
-        if let Some(limit) = rules::size_limit(kind).filter(|limit| size > *limit) {
+    let mut findings = Vec::new();
+    for (policy, size) in totals.into_values() {
+        if let Some(limit) = rules::size_limit(policy.kind)
+            && size > limit
+        {
             let location = Location { file: name, pointer: &policy.pointer, line: policy.line };
-            let size_labels = (format!("{size} characters"), format!("at most {limit}"));
-            findings.push(
-                location
-                    .finding(&rules::POLICY_SIZE, Status::Fail)
-                    .with_current(size_labels.0)
-                    .with_expected(size_labels.1),
-            );
+            let finding = location
+                .finding(&rules::POLICY_SIZE, Status::Fail)
+                .with_current(format!("{size} characters"))
+                .with_expected(format!("at most {limit}"));
+            findings.push(finding);
         }
     }
-
     findings
 }
 
 /// Reports the policies that a file refers to, but whose content it does not have.
 fn check_completeness(InputFile { name, policy_file }: &InputFile) -> Vec<Finding> {
-    let unreadable_policies = policy_file.unreadable_policies.iter().map(|place| {
-        Location { file: name, pointer: &place.pointer, line: place.line }
-            .unknown(&rules::UNREADABLE_POLICY, &place.message)
-    });
-    let mut findings: Vec<_> = unreadable_policies.collect();
+    let mut findings = Vec::new();
+    for policy in &policy_file.unreadable_policies {
+        let location = Location { file: name, pointer: &policy.pointer, line: policy.line };
+        findings.push(location.unknown(&rules::UNREADABLE_POLICY, &policy.message));
+    }
+
     let Some(account) = &policy_file.account else { return findings };
     for identity in &account.identities {
         for policy in &identity.missing_policies {
+            // A template cannot include the policies that it only attaches.
+            let missing_status = if account.is_partial { Status::Warn } else { Status::Unknown };
             let (rule, status) = match policy.arn.split_once(":aws:policy/") {
                 Some((_, "AdministratorAccess")) => (&rules::FULL_ACCESS, Status::Fail),
                 Some((_, "IAMFullAccess")) => (&rules::ESCALATION, Status::Fail),
-                // A template cannot include the policies that it only attaches.
-                _ if account.is_partial => (&rules::MISSING_ATTACHED_POLICY, Status::Warn),
-                _ => (&rules::MISSING_ATTACHED_POLICY, Status::Unknown),
+                _ => (&rules::MISSING_ATTACHED_POLICY, missing_status),
             };
+
             let finding = Location { file: name, pointer: "", line: policy.line }.finding(rule, status);
             findings.push(Finding { target: identity.name.clone(), ..finding.with_current(&policy.arn) });
         }
