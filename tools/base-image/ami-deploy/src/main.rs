@@ -63,8 +63,26 @@ use plan_apply::objects::{self, JournalArgs};
 use records::{Finding, Rule, Severity};
 
 use crate::fleet::{Fleet, desired_state};
+use crate::refresh::InstanceRefresh;
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
+
+const OWNER_RULE: Rule = Rule::new(TOOL, "owner", Severity::High, "another tool manages it")
+    .fix("change the image there, or use --adopt");
+const GROUP_SETTINGS_RULE: Rule = Rule::new(
+    TOOL,
+    "group-settings",
+    Severity::High,
+    "it would lose settings that the default version lacks",
+)
+.fix("make the group's version the default of the template first");
+const MACHINES_RULE: Rule = Rule::new(
+    TOOL,
+    "machines",
+    Severity::Medium,
+    "machines run another image, or their refresh has not ended",
+)
+.fix("replace them with ami-deploy apply --refresh");
 
 #[derive(Parser)]
 struct Args {
@@ -124,10 +142,11 @@ struct ConnectionArgs {
 }
 
 fn parse_ami_id(text: &str) -> Result<String, String> {
-    let is_valid = text
-        .strip_prefix("ami-")
-        .is_some_and(|id| !id.is_empty() && id.bytes().all(|c| c.is_ascii_alphanumeric()));
-    if is_valid { Ok(text.to_owned()) } else { Err("an image id starts with ami-".to_owned()) }
+    let id = text.strip_prefix("ami-").unwrap_or_default();
+    if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        return Err("an image id starts with ami-".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 fn main() -> ExitCode {
@@ -143,7 +162,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             deploy.run(out, |fleet, out| objects::apply(TOOL, fleet, &deploy.desired_state(), journal, out))
         }
         Command::Undo { connection, journal } => {
-            objects::undo(TOOL, &mut connection.connect(true)?, journal, out)
+            let mut fleet = connection.connect(true)?;
+            objects::undo(TOOL, &mut fleet, journal, out)
         }
         Command::Status(deploy) => status(deploy, out),
     }
@@ -151,7 +171,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl ConnectionArgs {
     fn connect(&self, is_undo: bool) -> cli::Result<Fleet> {
-        Fleet::new(&self.account, &RunContext::with_timeout(*self.timeout)?, is_undo)
+        let context = RunContext::with_timeout(*self.timeout)?;
+        Fleet::new(&self.account, &context, is_undo)
     }
 }
 
@@ -164,28 +185,30 @@ impl DeployArgs {
     /// findings.
     fn run(&self, out: &mut Out, action: impl FnOnce(&mut Fleet, &mut Out) -> cli::Result) -> cli::Result {
         let mut fleet = self.connection.connect(false)?;
+
         let mut findings = self.check_groups(&mut fleet)?;
         if !self.ownership.adopt {
             findings.extend(self.check_owners(&mut fleet)?);
         }
         findings.extend(image::validate(&mut fleet, &self.image, &self.template, &self.group)?);
-        if findings.is_empty() { action(&mut fleet, out) } else { out.emit_findings(findings) }
+
+        if !findings.is_empty() {
+            return out.emit_findings(findings);
+        }
+        action(&mut fleet, out)
     }
 
     /// Reports the templates and groups that would change but are managed by another tool, whose next run
     /// would revert the image.
     fn check_owners(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
-        const OWNER_RULE: Rule = Rule::new(TOOL, "owner", Severity::High, "another tool manages it")
-            .fix("change the image there, or use --adopt");
-
         let mut findings = Vec::new();
         for name in &self.template {
-            if fleet.default_version(name)?.image() != self.image {
-                findings.extend(
-                    fleet
-                        .template_owner(name)?
-                        .map(|owner| OWNER_RULE.pass_if(name, false).with_current(owner)),
-                );
+            let version = fleet.default_version(name)?;
+            if version.image() == self.image {
+                continue;
+            }
+            if let Some(owner) = fleet.template_owner(name)? {
+                findings.push(OWNER_RULE.pass_if(name, false).with_current(owner));
             }
         }
 
@@ -204,46 +227,28 @@ impl DeployArgs {
     /// Checks that each group uses one of the templates, and that it would lose no settings by switching to a
     /// copy of the default version.
     fn check_groups(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
-        const GROUP_SETTINGS_RULE: Rule = Rule::new(
-            TOOL,
-            "group-settings",
-            Severity::High,
-            "it would lose settings that the default version lacks",
-        )
-        .fix("make the group's version the default of the template first");
+        let mut default_versions = Vec::new();
+        for name in &self.template {
+            default_versions.push(fleet.default_version(name)?);
+        }
 
-        let default_versions =
-            self.template.iter().map(|name| fleet.default_version(name)).collect::<cli::Result<Vec<_>>>()?;
         let mut findings = Vec::new();
         for name in &self.group {
             let group = fleet.group(name)?;
-            let Some(default_version) =
-                default_versions.iter().find(|version| group.template.id == version.template_id)
-            else {
-                let template_name = group.template.name.as_deref().unwrap_or("another one");
-                let reason = format!("it uses the launch template {template_name}");
-                return Err(Error::invalid(format!("looking at the group {name}"), reason)
-                    .hint(format!("--template {template_name}")));
+            let default_version =
+                default_versions.iter().find(|version| group.template.id == version.template_id);
+            let Some(default_version) = default_version else {
+                return Err(other_template(name, &group));
             };
 
-            if self.refresh
-                && group.blocking_instances > 0
-                && fleet.instances_by_image(name)?.keys().any(|image| *image != self.image)
-            {
-                cli::warn_with_hint(
-                    format!(
-                        "{name}: machines protected from scale-in, or in standby: {}",
-                        group.blocking_instances
-                    ),
-                    "release them, or the refresh waits for an hour and fails",
-                );
+            if self.refresh {
+                self.warn_of_blocked_refresh(fleet, name, &group)?;
             }
 
             let version = fleet.group_version(&group)?;
+            let would_switch = version.image() != self.image || default_version.image() != self.image;
             let lost_settings = version.settings_changed_since(default_version);
-            if !lost_settings.is_empty()
-                && (version.image() != self.image || default_version.image() != self.image)
-            {
+            if would_switch && !lost_settings.is_empty() {
                 let difference = format!(
                     "version {} differs from {} in {}",
                     version.number,
@@ -256,41 +261,67 @@ impl DeployArgs {
 
         Ok(findings)
     }
+
+    /// Warns if the group needs a refresh, and has machines that would hold it up.
+    fn warn_of_blocked_refresh(
+        &self,
+        fleet: &mut Fleet,
+        name: &str,
+        group: &group::Group,
+    ) -> cli::Result<()> {
+        if group.blocking_instances == 0 {
+            return Ok(());
+        }
+
+        let counts_by_image = fleet.instances_by_image(name)?;
+        if counts_by_image.keys().any(|image| *image != self.image) {
+            cli::warn_with_hint(
+                format!(
+                    "{name}: machines protected from scale-in, or in standby: {}",
+                    group.blocking_instances
+                ),
+                "release them, or the refresh waits for an hour and fails",
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Returns the error for a group that uses none of the templates.
+fn other_template(name: &str, group: &group::Group) -> Error {
+    let template = group.template.name.as_deref().unwrap_or("another one");
+    Error::invalid(format!("looking at the group {name}"), format!("it uses the launch template {template}"))
+        .hint(format!("--template {template}"))
 }
 
 /// Checks that the templates and groups have the image, and reports the progress of each instance refresh.
 fn status(deploy: &DeployArgs, out: &mut Out) -> cli::Result {
-    const MACHINES_RULE: Rule = Rule::new(
-        TOOL,
-        "machines",
-        Severity::Medium,
-        "machines run another image, or their refresh has not ended",
-    )
-    .fix("replace them with ami-deploy apply --refresh");
-
     let mut fleet = deploy.connection.connect(false)?;
-    let config_result = objects::check(
-        TOOL,
-        &mut fleet,
-        &desired_state(&deploy.image, &deploy.template, &deploy.group, false),
-        out,
-    )?;
+    let desired = desired_state(&deploy.image, &deploy.template, &deploy.group, false);
+    let settings_answer = objects::check(TOOL, &mut fleet, &desired, out)?;
 
-    let mut findings: Vec<Finding> = Vec::new();
+    let mut findings = Vec::new();
     for name in &deploy.group {
-        let refresh = fleet.newest_refresh(name)?;
-        let counts_by_image = fleet.instances_by_image(name)?;
-        let instance_count = counts_by_image.values().sum::<usize>();
-        let updated_count = counts_by_image.get(&deploy.image).copied().unwrap_or(0);
-        let is_done = instance_count == updated_count
-            && !refresh.as_ref().is_some_and(refresh::InstanceRefresh::is_running);
-        let refresh = refresh.map_or_else(String::new, |refresh| format!("; {refresh}"));
-        let finding = MACHINES_RULE
-            .pass_if(name, is_done)
-            .with_current(format!("{updated_count} of {instance_count} run {}{refresh}", deploy.image));
-        findings.push(finding);
+        findings.push(check_machines(&mut fleet, name, &deploy.image)?);
     }
+    let machines_answer = out.emit_findings(findings)?;
 
-    let instances_result = out.emit_findings(findings)?;
-    Ok(if config_result == Answer::Yes { instances_result } else { config_result })
+    Ok(if settings_answer == Answer::Yes { machines_answer } else { settings_answer })
+}
+
+/// Checks that all machines of a group run the image, and that no refresh is running.
+fn check_machines(fleet: &mut Fleet, group: &str, image: &str) -> cli::Result<Finding> {
+    let refresh = fleet.newest_refresh(group)?;
+    let counts_by_image = fleet.instances_by_image(group)?;
+
+    let instance_count = counts_by_image.values().sum::<usize>();
+    let updated_count = counts_by_image.get(image).copied().unwrap_or(0);
+    let is_refreshing = refresh.as_ref().is_some_and(InstanceRefresh::is_running);
+    let is_done = instance_count == updated_count && !is_refreshing;
+
+    let mut progress = format!("{updated_count} of {instance_count} run {image}");
+    if let Some(refresh) = refresh {
+        progress += &format!("; {refresh}");
+    }
+    Ok(MACHINES_RULE.pass_if(group, is_done).with_current(progress))
 }
