@@ -1,6 +1,6 @@
 //! Reads lines from a FIFO or standard input. A signal or a deadline interrupts the wait.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read};
 use std::os::fd::AsFd;
 use std::os::unix::fs::{FileTypeExt, OpenOptionsExt};
@@ -10,7 +10,7 @@ use std::time::Instant;
 use cli::{Context, Error, Result};
 use fault::FaultKind;
 use nix::errno::Errno;
-use nix::fcntl::{Flock, FlockArg, OFlag};
+use nix::fcntl::OFlag;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
 
@@ -30,31 +30,17 @@ pub(crate) enum ReadOutcome {
 
 /// Line reader for a FIFO or standard input.
 pub(crate) struct LineReader {
-    source: Source,
+    /// Unbuffered, because poll(2) cannot see data in the buffer of `io::Stdin`. A FIFO is locked until it is closed.
+    file: File,
     buffer: Vec<u8>,
     is_eof: bool,
-}
-
-enum Source {
-    Fifo(Flock<File>),
-    /// Unbuffered, because poll(2) cannot see data in the buffer of `io::Stdin`.
-    Stdin(File),
-}
-
-impl Source {
-    fn file(&self) -> &File {
-        match self {
-            Self::Fifo(lock) => lock,
-            Self::Stdin(file) => file,
-        }
-    }
 }
 
 impl LineReader {
     /// Reads from standard input.
     pub(crate) fn stdin() -> Result<Self> {
         let stdin = io::stdin().as_fd().try_clone_to_owned().context("reading standard input")?;
-        Ok(Self::new(Source::Stdin(stdin.into())))
+        Ok(Self::new(stdin.into()))
     }
 
     /// Opens and locks a FIFO, waiting for it to appear and for other readers to release it. Without the
@@ -67,22 +53,20 @@ impl LineReader {
                     FaultKind::Unavailable => error.hint("keepalived creates it: vrrp_notify_fifo"),
                     FaultKind::Invalid => error,
                 })?;
-        let mut file = Some(file);
-        let lock = || match file.take().map(|file| Flock::lock(file, FlockArg::LockExclusiveNonblock)) {
-            Some(Ok(lock)) => Ok(Some(lock)),
-            Some(Err((unlocked_file, Errno::EWOULDBLOCK))) => {
-                file = Some(unlocked_file);
-                Ok(None)
+
+        let try_lock = || match file.try_lock() {
+            Ok(()) => Ok(Some(())),
+            Err(TryLockError::WouldBlock) => Ok(None),
+            Err(TryLockError::Error(error)) => {
+                Err(Error::unavailable(&context, Errno::from_raw(error.raw_os_error().unwrap_or_default())))
             }
-            Some(Err((_, errno))) => Err(Error::unavailable(&context, errno)),
-            None => Ok(None),
         };
-        crate::retry_until_timeout(timeout, &context, lock, "locked: another reader holds it")
-            .map(|lock| Self::new(Source::Fifo(lock)))
+        crate::retry_until_timeout(timeout, &context, try_lock, "locked: another reader holds it")?;
+        Ok(Self::new(file))
     }
 
-    fn new(source: Source) -> Self {
-        Self { source, buffer: Vec::new(), is_eof: false }
+    fn new(file: File) -> Self {
+        Self { file, buffer: Vec::new(), is_eof: false }
     }
 
     /// Waits for the next line until `deadline`, or until a signal if there is no deadline.
@@ -103,7 +87,7 @@ impl LineReader {
             }
 
             let mut bytes = [0; 4096];
-            match self.source.file().read(&mut bytes) {
+            match self.file.read(&mut bytes) {
                 Ok(0) => self.is_eof = true,
                 Ok(count) => self.buffer.extend(&bytes[..count]),
                 Err(error) if matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
@@ -118,7 +102,7 @@ impl LineReader {
     /// apart.
     fn wait_readable(&self, stop: &StopSignal, deadline: Option<Instant>) -> io::Result<bool> {
         loop {
-            let mut fds = vec![PollFd::new(self.source.file().as_fd(), PollFlags::POLLIN)];
+            let mut fds = vec![PollFd::new(self.file.as_fd(), PollFlags::POLLIN)];
             let mut timeout = PollTimeout::NONE;
             if let Some(deadline) = deadline {
                 let remaining_time = deadline.saturating_duration_since(Instant::now());
@@ -184,7 +168,7 @@ mod tests {
     fn reads_all_pending_lines_while_the_writer_is_open() {
         let (reader, mut writer) = io::pipe().unwrap();
         writer.write_all(&b"a line\n".repeat(1000)).unwrap();
-        let mut lines = LineReader::new(Source::Stdin(OwnedFd::from(reader).into()));
+        let mut lines = LineReader::new(OwnedFd::from(reader).into());
         let stop = StopSignal::on_signals().unwrap();
         let deadline = Instant::now() + Duration::from_secs(2);
         for number in 0..1000 {
