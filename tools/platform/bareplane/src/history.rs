@@ -6,16 +6,15 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use cli::{Answer, Context, Out, Result};
-use cluster_records::HistoryEntry;
-use cluster_records::{AppliedChange, AppliedDocument};
+use cluster_records::{AppliedChange, AppliedDocument, HistoryEntry};
 use process::RunOptions;
 use records::HostEntry;
+use records::host_files::STATE_DIR;
 use serde::Deserialize;
 
 use crate::remote::{HostResult, RemoteArgs, shell_line};
 
 const SCRIPT: &str = include_str!("../templates/history.sh");
-const STATE_DIR: &str = "/var/lib/bareplane";
 const LOCALHOST: &str = "localhost";
 const MAX_SPREAD_OF_COPIES: Duration = Duration::from_mins(1);
 /// The commands whose undo finds its server in the platform document.
@@ -75,43 +74,31 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
     let mut applies = Vec::new();
     let mut is_complete = true;
     for result in &results {
-        let mut problems: Vec<_> = result.failure().into_iter().collect();
-        for [time, path, json] in
-            result.stdout.iter().flat_map(|output| output.lines()).filter_map(split_line)
-        {
-            let is_read = if path == "applied.json" {
-                parse_applied(&result.host, json).map(|found| applies.extend(found))
-            } else {
-                parse_entry(&args.remote, hosts.get(&result.host), time, path, json)
-                    .map(|entry| entries.push(entry))
-            };
-            if is_read.is_none() {
-                problems.push(format!("{path} is damaged, or from a later release"));
-            }
-        }
-
-        is_complete &= problems.is_empty();
-        for problem in problems.iter() {
+        let host = hosts.get(&result.host);
+        let problems = read_journals(&args.remote, host, result, &mut entries, &mut applies);
+        for problem in &problems {
             cli::warn(format!("{}: history incomplete: {problem}", result.host));
+            is_complete = false;
         }
     }
 
     let mut entries = merge_runs(entries, applies);
-    let oldest = args.since.and_then(|since| SystemTime::now().checked_sub(*since));
-    entries.retain(|entry| {
-        !entry.changes.is_empty()
-            && oldest.is_none_or(|oldest| values::time::parse_system_time(&entry.time) >= Some(oldest))
-    });
+    entries.retain(|entry| !entry.changes.is_empty());
+    if let Some(since) = args.since
+        && let Some(oldest) = SystemTime::now().checked_sub(*since)
+    {
+        entries.retain(|entry| values::time::parse_system_time(&entry.time) >= Some(oldest));
+    }
+
     entries.sort_by_cached_key(|entry| {
         (values::time::parse_system_time(&entry.time), entry.host.clone(), entry.journal)
     });
-
     drop_copies_of_rolls(&mut entries);
 
     if is_text {
         out.write(entries.iter().map(render).collect::<String>().as_bytes())?;
     } else {
-        for entry in entries.iter() {
+        for entry in &entries {
             out.emit(entry)?;
         }
     }
@@ -122,21 +109,54 @@ pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
     Ok(Answer::from(is_complete))
 }
 
+/// Adds the journals of one machine to `entries`, and the runs of its applied document to `applies`. Returns the
+/// reasons why they are incomplete.
+fn read_journals(
+    remote: &RemoteArgs,
+    host: Option<&HostEntry>,
+    result: &HostResult,
+    entries: &mut Vec<HistoryEntry>,
+    applies: &mut Vec<HistoryEntry>,
+) -> Vec<String> {
+    let mut problems = Vec::from_iter(result.failure());
+    let damaged = |path| format!("{path} is damaged, or from a later release");
+
+    let lines = result.stdout.as_deref().unwrap_or_default().lines();
+    for [time, path, json] in lines.filter_map(split_line) {
+        if path == "applied.json" {
+            match parse_applied(&result.host, json) {
+                Some(runs) => applies.extend(runs),
+                None => problems.push(damaged(path)),
+            }
+        } else {
+            match parse_entry(remote, host, time, path, json) {
+                Some(entry) => entries.push(entry),
+                None => problems.push(damaged(path)),
+            }
+        }
+    }
+    problems
+}
+
 /// Returns the runs that have changed keys, by the applied document. A backup brings it to machines without a history.
 fn parse_applied(host: &str, json: &str) -> Option<Vec<HistoryEntry>> {
     let record: AppliedDocument = serde_json::from_str(json).ok()?;
     let runs = record.changes.chunk_by(|first, second| first.time == second.time);
-    let entry = |changes: &[AppliedChange]| HistoryEntry {
+    Some(runs.map(|changes| entry_of_run(host, changes)).collect())
+}
+
+fn entry_of_run(host: &str, changes: &[AppliedChange]) -> HistoryEntry {
+    let is_interrupted = changes.iter().any(|change| change.is_pending);
+    HistoryEntry {
         time: changes[0].time.clone(),
         host: host.to_owned(),
         tool: "cluster-up".to_owned(),
         by: Some(changes[0].by.clone()),
         journal: None,
-        state: if changes.iter().any(|change| change.is_pending) { "interrupted" } else { "done" }.to_owned(),
+        state: if is_interrupted { "interrupted" } else { "done" }.to_owned(),
         changes: changes.iter().map(|change| change.key.clone()).collect(),
         undo: None,
-    };
-    Some(runs.map(entry).collect())
+    }
 }
 
 /// Leaves one entry for each run of a flow. Every control plane has its start, and its end if it has reached that.
@@ -163,12 +183,11 @@ fn drop_copies_of_rolls(entries: &mut Vec<HistoryEntry>) {
     // For each roll, the time of its latest occurrence, and the hosts that have noted that one.
     let mut seen: BTreeMap<Vec<String>, (SystemTime, Vec<String>)> = BTreeMap::new();
     entries.retain(|entry| {
-        let time = values::time::parse_system_time(&entry.time);
         if entry.tool != "node-roll" {
             return true;
         }
 
-        let Some(time) = time else { return true };
+        let Some(time) = values::time::parse_system_time(&entry.time) else { return true };
         match seen.get_mut(&entry.changes) {
             Some((first, hosts)) if time < *first + MAX_SPREAD_OF_COPIES && !hosts.contains(&entry.host) => {
                 hosts.push(entry.host.clone());
@@ -214,9 +233,12 @@ fn parse_entry(
     path: &str,
     json: &str,
 ) -> Option<HistoryEntry> {
-    let modified_at =
-        SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(time.parse().ok()?).ok()?)?;
-    let mut names = path.rsplit_once("/undo/").unwrap_or_default().1.split('/');
+    let seconds = time.parse().ok()?;
+    let modified_at = SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(seconds).ok()?)?;
+
+    // The path of a journal ends with `undo/COMMAND/NUMBER/FILE`, or has no number.
+    let (_, below_undo) = path.rsplit_once("/undo/").unwrap_or_default();
+    let mut names = below_undo.split('/');
     let tool = names.next().unwrap_or_default();
     let mut entry = HistoryEntry {
         time: cli::rfc3339(modified_at).to_string(),
@@ -248,22 +270,28 @@ fn parse_entry(
             };
             entry.changes = files.into_iter().chain(settings).map(|named| named.name).collect();
             let reload = if tool == "lb-apply" { RELOAD_OPTIONS } else { "" };
-            Some(format!("{} undo {}{reload}", remote.remote_command(tool), entry.journal?))
+            format!("{} undo {}{reload}", remote.remote_command(tool), entry.journal?)
         }
         Journal::Objects { done, moves } => {
-            if done { "done" } else { "interrupted" }.clone_into(&mut entry.state);
+            if !done {
+                "interrupted".clone_into(&mut entry.state);
+            }
             entry.changes = moves.into_iter().map(|named| named.name).collect();
-            let document = remote.path().display().to_string();
-            match host {
-                None if PLATFORM_COMMANDS.contains(&tool) => {
-                    Some(shell_line(&[tool, "undo", "--platform", &document, "--journal", path]))
-                }
-                _ => Some(format!("{} undo", remote.remote_command(tool))),
+            if host.is_none() && PLATFORM_COMMANDS.contains(&tool) {
+                let document = remote.path().display().to_string();
+                shell_line(&[tool, "undo", "--platform", &document, "--journal", path])
+            } else {
+                format!("{} undo", remote.remote_command(tool))
             }
         }
     };
-    let undo = if entry.state == "done" { undo } else { None };
-    entry.undo = undo.map(|undo| host.map_or_else(|| undo.clone(), |host| remote.ssh_line(host, &undo)));
+
+    if entry.state == "done" {
+        entry.undo = Some(match host {
+            Some(host) => remote.ssh_line(host, &undo),
+            None => undo,
+        });
+    }
     Some(entry)
 }
 

@@ -186,43 +186,65 @@ fn prepare(command: clap::Command, argv: &[OsString]) -> cli::Result<clap::Comma
     Ok(add_names_for_completion(command, argv))
 }
 
+/// Adds the other commands as subcommands, but only to a script for completion, so that the help does not list them.
 fn add_names_for_completion(command: clap::Command, argv: &[OsString]) -> clap::Command {
-    let is_shell = |name: &OsString| ["bash", "zsh", "fish"].iter().any(|shell| name == shell);
-    if !matches!(argv, [_, option, shell] if option == "--generate" && is_shell(shell)) {
+    let [_, option, shell] = argv else { return command };
+    let is_shell = ["bash", "zsh", "fish"].iter().any(|name| shell == name);
+    if option != "--generate" || !is_shell {
         return command;
     }
+
     let others = catalog::entries().filter(|entry| entry.name != "bareplane");
     command.subcommands(others.map(|entry| clap::Command::new(entry.name).about(entry.summary)))
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let by_terminal = if std::io::stdout().is_terminal() { Format::Text } else { Format::Json };
-    let is_text = |default| match args.format.unwrap_or(default) {
-        Format::Text => Ok(true),
-        Format::Json => Ok(false),
-        _ => Err(Error::invalid("reading arguments", "only `bareplane status` has this format")),
-    };
+    let default_format = if std::io::stdout().is_terminal() { Format::Text } else { Format::Json };
+    let format = args.format.unwrap_or(default_format);
+
     match &args.command {
-        None => help::print(&[], is_text(Format::Text)?, out),
-        Some(Command::Help { words }) => match &words[..] {
-            [name] if args.format.is_none() && name != "bareplane" && catalog::locate(name).is_some() => {
-                Err(execute(name, &["--help".into()]))
-            }
-            _ => help::print(words, is_text(Format::Text)?, out),
-        },
+        None => run_help(&[], args.format, out),
+        Some(Command::Help { words }) => run_help(words, args.format, out),
         Some(Command::Init(options)) => init::run(options, out),
-        Some(Command::Status(options)) => status::run(options, args.format.unwrap_or(by_terminal), out),
+        Some(Command::Status(options)) => status::run(options, format, out),
         Some(Command::Monitor(options)) => status::monitor::run(options, out),
         Some(Command::Report(options)) => status::check_result::run(options, out),
         Some(Command::Probe(options)) => status::host::run(options, out),
-        Some(Command::History(options)) => history::run(options, is_text(by_terminal)?, out),
+        Some(Command::History(options)) => history::run(options, is_text(format)?, out),
         Some(Command::Other(argv)) => {
-            // The parser has replaced typographic dashes, which the other command's data must keep.
-            let mut original: Vec<_> = std::env::args_os().collect();
-            let original = original.split_off(original.len().saturating_sub(argv.len() - 1));
-            Err(execute(&argv[0].to_string_lossy(), &original))
+            let arguments = last_raw_arguments(argv.len() - 1);
+            Err(execute(&argv[0].to_string_lossy(), &arguments))
         }
     }
+}
+
+/// Shows the help of an installed command that is named, or else the commands that match the words.
+fn run_help(words: &[String], format: Option<Format>, out: &mut Out) -> cli::Result {
+    if let [name] = words
+        && format.is_none()
+        && name != "bareplane"
+        && catalog::locate(name).is_some()
+    {
+        return Err(execute(name, &["--help".into()]));
+    }
+
+    help::print(words, is_text(format.unwrap_or(Format::Text))?, out)
+}
+
+/// Whether a subcommand that has only text and records prints text.
+fn is_text(format: Format) -> cli::Result<bool> {
+    match format {
+        Format::Text => Ok(true),
+        Format::Json => Ok(false),
+        _ => Err(Error::invalid("reading arguments", "only `bareplane status` has this format")),
+    }
+}
+
+/// Returns the last arguments as they were typed. The parser has replaced typographic dashes, which the data of
+/// another command must keep.
+fn last_raw_arguments(count: usize) -> Vec<OsString> {
+    let mut arguments: Vec<_> = std::env::args_os().collect();
+    arguments.split_off(arguments.len().saturating_sub(count))
 }
 
 /// Replaces this process with one of Bareplane's commands, and returns only if that fails.
@@ -246,6 +268,7 @@ fn plural(count: usize, noun: &str) -> String {
 /// Joins the first few names, followed by the number of the others.
 fn abridged<S: AsRef<str>>(names: &[S]) -> String {
     const MAX_SHOWN: usize = 6;
+
     let shown: Vec<_> = names.iter().take(MAX_SHOWN).map(AsRef::as_ref).collect();
     let rest = names.len() - shown.len();
     if rest == 0 { shown.join(", ") } else { format!("{} and {rest} more", shown.join(", ")) }
