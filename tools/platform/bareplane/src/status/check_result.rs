@@ -279,7 +279,7 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     let timeout = if is_known && !has_problems { Duration::ZERO } else { DISCOVERY_TIMEOUT };
     let delivery = zabbix::send(&args.server, &options, timeout, &values)?;
     delivery.messages.lines().for_each(cli::warn);
-    for value in delivery.refused.iter() {
+    for value in &delivery.refused {
         out.emit(value)?;
     }
     if triggers == Triggers::Silence {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use records::{Finding, Severity, Status};
 use serde::Deserialize;
 
-use super::probes::Probe;
+use super::probes::{HostFailure, Probe};
 use super::report::{Report, coarse};
 use super::{Scope, Survey, backups, causes, operation};
 use crate::{abridged, plural};
@@ -51,33 +51,32 @@ pub(super) fn kubectl(survey: &Survey, arguments: &str) -> String {
     survey.ssh("", &format!("{KUBECTL} {arguments}"))
 }
 
-/// Whether ssh's reason is about the network, so that no other login would work either.
-fn is_silent(failure: &str) -> bool {
-    let failure = failure.to_lowercase();
-    ["timed out", "time limit", "no route", "unreachable"].iter().any(|words| failure.contains(words))
+fn report_failure(survey: &Survey, host: &platform::Host, failure: &HostFailure, report: &mut Report) {
+    let why = failure.to_string();
+    if survey.probes.get(&host.name, "commands").is_not_installed() {
+        report.not_checked(&host.name, &why, &survey.args.remote.flow_line("cluster-up plan"));
+        return;
+    }
+
+    let login = survey.ssh(&host.name, "true");
+    let finding = report.add(Status::Fail, UNREACHABLE, &host.name, why, &login);
+    finding.severity = Severity::Critical;
+
+    if failure.is_silence()
+        && let Some(address) = host.addresses().next()
+    {
+        finding
+            .fix(format!("look at its console; if it is lost, see node-replace(1); `ping -c 3 {address}`"));
+    }
 }
 
 pub(super) fn hosts(survey: &Survey) -> Report {
     let mut report = Report::new("hosts");
     for host in &survey.platform.hosts {
-        if let Some(failure) = survey.probes.hosts.get(&host.name).and_then(|probes| probes.failure.as_ref())
+        if let Some(probes) = survey.probes.hosts.get(&host.name)
+            && let Some(failure) = &probes.failure
         {
-            if survey.probes.get(&host.name, "commands").is_not_installed() {
-                report.not_checked(&host.name, failure, &survey.args.remote.flow_line("cluster-up plan"));
-                continue;
-            }
-
-            let login = survey.ssh(&host.name, "true");
-            let finding = report.add(Status::Fail, UNREACHABLE, &host.name, failure, &login);
-            finding.severity = Severity::Critical;
-
-            if let Some(address) = host.addresses().next()
-                && is_silent(failure)
-            {
-                finding.fix(format!(
-                    "look at its console; if it is lost, see node-replace(1); `ping -c 3 {address}`"
-                ));
-            }
+            report_failure(survey, host, failure, &mut report);
         }
     }
 
@@ -98,12 +97,13 @@ pub(super) fn balancers(survey: &Survey) -> Report {
     }
 
     let mut report = Report::new("balancers");
-    let running: Vec<_> = survey.results(survey.platform.balancers(), "units", &mut report);
-    let has_daemons = |(host, units): &(&str, &Probe)| {
-        survey.require_units(host, units, &["haproxy.service", "keepalived.service"], &mut report)
-    };
-    let running: Vec<_> =
-        running.into_iter().filter(has_daemons).filter_map(|(host, _)| survey.platform.host(host)).collect();
+    let mut running = Vec::new();
+    for (host, units) in survey.results(survey.platform.balancers(), "units", &mut report) {
+        if survey.require_units(host, units, &["haproxy.service", "keepalived.service"], &mut report) {
+            running.extend(survey.platform.host(host));
+        }
+    }
+
     backends(survey, &running, &mut report);
     let holders = addresses(survey, &running, &mut report);
     report.with_summary(format!("{} of {total} running; {holders}", running.len()))
@@ -281,6 +281,19 @@ fn is_installed(survey: &Survey, key: &str, unit: &str, report: &mut Report) -> 
     false
 }
 
+fn judge_renewal(survey: &Survey, host: &str, units: &Probe, report: &mut Report) {
+    if !survey.require_units(host, units, &["bareplane-renewal.timer"], report) {
+        return;
+    }
+
+    let Some(service) = units.unit("bareplane-renewal.service") else { return };
+    if matches!(service.result.as_str(), "exit-code" | "signal") {
+        let why = "the renewal of its certificates was postponed, or has failed";
+        let next = survey.ssh(host, "journalctl -u bareplane-renewal -n 20");
+        report.add(Status::Warn, "renewal", host, why, &next);
+    }
+}
+
 pub(super) fn certificates(survey: &Survey) -> Report {
     let mut report = Report::new("certificates");
     let mut remaining = Vec::new();
@@ -300,21 +313,8 @@ pub(super) fn certificates(survey: &Survey) -> Report {
         if has_approver && is_control_plane {
             survey.require_units(host, units, &["bareplane-approver.service"], &mut report);
         }
-
-        if has_renewal
-            && survey.require_units(host, units, &["bareplane-renewal.timer"], &mut report)
-            && units
-                .unit("bareplane-renewal.service")
-                .is_some_and(|unit| ["exit-code", "signal"].contains(&&*unit.result))
-        {
-            let next = survey.ssh(host, "journalctl -u bareplane-renewal -n 20");
-            report.add(
-                Status::Warn,
-                "renewal",
-                host,
-                "the renewal of its certificates was postponed, or has failed",
-                &next,
-            );
+        if has_renewal {
+            judge_renewal(survey, host, units, &mut report);
         }
 
         let certificates = probe.records::<Certificate>("certificate");

@@ -1,6 +1,10 @@
 //! The records in which a host describes itself.
 
+use std::collections::BTreeMap;
+
+use records::host_files::RollJournal;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// A unit of systemd.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -83,20 +87,37 @@ pub(super) struct OperationState {
     pub(super) roll: Option<Roll>,
 }
 
-/// The fields of node-roll's journal that are used here.
+/// The fields of node-roll's journal that a host sends.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Roll {
     pub(super) name: String,
     pub(super) is_finished: bool,
-    pub(super) active: std::collections::BTreeMap<String, serde_json::Value>,
+    pub(super) active: BTreeMap<String, Value>,
 }
 
-impl OperationState {
-    pub(super) fn new(is_locked: bool, journal: &str) -> Result<Self, String> {
-        let roll = if journal.is_empty() { Ok(None) } else { serde_json::from_str(journal) };
-        Ok(Self {
-            is_locked,
-            roll: roll.map_err(|error| format!("the journal of node-roll cannot be read: {error}"))?,
-        })
+impl Roll {
+    /// Returns `None` for an empty journal.
+    pub(super) fn parse_journal(text: &str) -> serde_json::Result<Option<Self>> {
+        if text.is_empty() {
+            return Ok(None);
+        }
+
+        let journal: Option<RollJournal<Value>> = serde_json::from_str(text)?;
+        Ok(journal.map(|RollJournal { name, is_finished, active, .. }| Self { name, is_finished, active }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stored_journal_has_the_hosts_that_are_out_of_service() {
+        let journal = include_str!("../../../../../tests/fixtures/stored/node-roll/journal.json");
+        let roll = Roll::parse_journal(journal).unwrap().unwrap();
+        assert!(!roll.is_finished && roll.active.contains_key("cp2"));
+
+        assert!(Roll::parse_journal("").unwrap().is_none());
+        assert!(Roll::parse_journal("{}").is_err());
     }
 }

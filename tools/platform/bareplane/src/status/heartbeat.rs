@@ -11,10 +11,10 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cli::{Context, Error, Result};
 use platform::{Notify, Platform};
+use records::host_files::{MONITOR_DIR, NOTIFY_ZABBIX_CA, ZABBIX_PSK};
 use serde_json::{Value, json};
 
 use super::http::Endpoint;
-use super::monitor::STATE_DIR;
 use super::probes::RATES_DIR;
 use super::watchdog::read_secret;
 use super::zabbix;
@@ -22,8 +22,6 @@ use super::zabbix;
 const MAX_PAUSE: Duration = Duration::from_mins(4);
 /// Longer than two runs, since Zabbix's minute is a little longer than ours; and a run short of `MAX_PAUSE`.
 const REOPEN_PAUSE: Duration = Duration::from_secs(150);
-const PSK: &str = "/etc/bareplane/agents/zabbix.psk";
-const CA_FILE: &str = "/etc/bareplane/agents/notify-zabbix-ca.crt";
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 const CONTEXT: &str = "asking Zabbix's API";
@@ -42,7 +40,7 @@ impl Outage {
     }
 }
 
-/// The most that this host has ever got from the API. Each but the first has a file in `STATE_DIR`.
+/// The most that this host has ever got from the API. Each but the first has a file in `MONITOR_DIR`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Access {
     None,
@@ -59,8 +57,8 @@ impl Access {
     fn marker(self) -> Option<PathBuf> {
         match self {
             Self::None => None,
-            Self::Version => Some(Path::new(STATE_DIR).join(VERSION_MARKER)),
-            Self::Messages => Some(Path::new(STATE_DIR).join(MESSAGES_MARKER)),
+            Self::Version => Some(Path::new(MONITOR_DIR).join(VERSION_MARKER)),
+            Self::Messages => Some(Path::new(MONITOR_DIR).join(MESSAGES_MARKER)),
         }
     }
 
@@ -131,7 +129,7 @@ impl Api<'_> {
             request["auth"] = token.into();
         }
 
-        let endpoint = Endpoint::new(self.platform, &self.url, CA_FILE, TIMEOUT)?;
+        let endpoint = Endpoint::new(self.platform, &self.url, NOTIFY_ZABBIX_CA, TIMEOUT)?;
         let response = endpoint.post(request.to_string(), bearer_token);
         response.and_then(|response| response.bytes(MAX_RESPONSE_BYTES)).unavailable(CONTEXT)
     }
@@ -154,7 +152,8 @@ impl Api<'_> {
             .context(CONTEXT)
             .and_then(|token| self.call("alert.get", &query, Some(&token)));
         if messages.is_err() {
-            let password = platform::alerting::heartbeat_password(&read_secret(PSK)?, files::sha256_hex);
+            let password =
+                platform::alerting::heartbeat_password(&read_secret(ZABBIX_PSK)?, files::sha256_hex);
             let token = self.call(
                 "user.login",
                 &json!({"username": self.platform.heartbeat_user(), "password": password}),

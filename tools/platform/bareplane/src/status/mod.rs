@@ -18,6 +18,7 @@ mod hardening;
 mod heartbeat;
 pub(crate) mod host;
 mod http;
+mod line;
 pub(crate) mod monitor;
 mod operation;
 mod output;

@@ -6,45 +6,53 @@ use serde_json::Value;
 
 use super::cluster::{Certificate, Member, Server, VirtualAddress};
 use super::facts::{Disk, FileAge, Firewall, OperationState, Sample, SilentNode, Unit};
+use super::line::Line;
 use super::probes::Probe;
 use super::services::{Lag, Scrape};
 
 /// Returns why the output of a check that has ended is not its complete result.
 pub(super) fn defect(name: &str, probe: &Probe) -> Option<String> {
-    let unless_success = || if probe.status == Some(0) { None } else { Some(probe.problem()) };
-    let records = || unreadable(probe, &|line| is_message(line) || is_record(line));
-    let require = |kind: &str| {
-        if probe.records::<Value>(kind).is_empty() { Some(format!("it has printed no {kind}")) } else { None }
-    };
+    let failure = || if probe.status == Some(0) { None } else { Some(probe.problem()) };
+    let unreadable = || unreadable_line(probe);
+    let missing = |kind| missing_record(probe, kind);
     let verdict = || unexplained(probe, Finding::is_failing);
 
     match name {
         "login" => None,
         "units" | "steps" | "ages" | "disks" | "shippers" | "pods" | "machine" => {
-            unless_success().or_else(records)
+            failure().or_else(unreadable)
         }
-        "operation" | "firewall" => unless_success().or_else(records).or_else(|| require(name)),
-        "haproxy" => unless_success().or_else(records).or_else(|| require("lb-server")),
-        "vip" => records().or_else(|| require("vip")).or_else(|| {
+        "operation" | "firewall" => failure().or_else(unreadable).or_else(|| missing(name)),
+        "haproxy" => failure().or_else(unreadable).or_else(|| missing("lb-server")),
+        "vip" => unreadable().or_else(|| missing("vip")).or_else(|| {
+            // An address without exactly one holder explains the status.
             let addresses = probe.records::<VirtualAddress>("vip");
-            addresses.iter().all(VirtualAddress::has_one_holder).then(unless_success).flatten()
+            if addresses.iter().all(VirtualAddress::has_one_holder) { failure() } else { None }
         }),
-        "etcd" => records().or_else(|| require("etcd-member")).or_else(verdict),
-        "nodes" | "urls" | "log-servers" => records().or_else(|| require("finding")).or_else(verdict),
+        "etcd" => unreadable().or_else(|| missing("etcd-member")).or_else(verdict),
+        "nodes" | "urls" | "log-servers" => unreadable().or_else(|| missing("finding")).or_else(verdict),
         // cert-expiry ends with 1 for a warning too.
         "certificates" | "tls" => {
-            records().or_else(|| unexplained(probe, |finding| finding.status != Status::Pass))
+            unreadable().or_else(|| unexplained(probe, |finding| finding.status != Status::Pass))
         }
-        "hardware" if probe.records::<Scrape>("scrape").iter().any(|scrape| !scrape.complete) => records(),
+        "hardware" if probe.records::<Scrape>("scrape").iter().any(|scrape| !scrape.complete) => unreadable(),
         // Their areas know what status 1 means.
-        "logs" | "kafka" => records(),
-        _ => records().or_else(verdict),
+        "logs" | "kafka" => unreadable(),
+        _ => unreadable().or_else(verdict),
     }
 }
 
-fn unreadable(probe: &Probe, is_valid: &dyn Fn(&str) -> bool) -> Option<String> {
-    let line = probe.lines.iter().find(|line| !is_valid(line))?;
-    Some(format!("its output cannot be read: {line:.200}"))
+fn unreadable_line(probe: &Probe) -> Option<String> {
+    let line = probe.lines.iter().find(|line| !is_readable(line))?;
+    Some(format!("its output cannot be read: {:.200}", line.to_string()))
+}
+
+fn missing_record(probe: &Probe, kind: &str) -> Option<String> {
+    let mut records = probe.lines.iter().filter_map(Line::as_record);
+    if records.any(|record| record["record"] == kind) {
+        return None;
+    }
+    Some(format!("it has printed no {kind}"))
 }
 
 /// Returns the check's message if it has ended with 1, although no finding says why.
@@ -55,18 +63,24 @@ fn unexplained(probe: &Probe, is_cause: impl Fn(&Finding) -> bool) -> Option<Str
     Some(probe.problem())
 }
 
+fn is_readable(line: &Line) -> bool {
+    match line {
+        Line::Record(record) => has_needed_fields(record),
+        Line::Damaged(text) | Line::Hint(text) | Line::Text(text) => is_message(text),
+    }
+}
+
 /// Whether a line has the form `tool: text` or `hint: text`.
 fn is_message(line: &str) -> bool {
     line.split_once(": ").is_some_and(|(tool, _)| !tool.contains([' ', '"']))
 }
 
-/// Whether a line is a JSON object, with the fields that the areas read from its type.
-fn is_record(line: &str) -> bool {
+/// Whether a record has the fields that the areas read from its type.
+fn has_needed_fields(record: &Value) -> bool {
     fn has_type<T: DeserializeOwned>(record: &Value) -> bool {
         T::deserialize(record).is_ok()
     }
 
-    let Ok(record @ Value::Object(_)) = &serde_json::from_str(line) else { return false };
     match record["record"].as_str() {
         Some("finding") => has_type::<Finding>(record),
         Some("lb-server") => has_type::<Server>(record),
@@ -82,6 +96,6 @@ fn is_record(line: &str) -> bool {
         Some("silent-node") => has_type::<SilentNode>(record),
         Some("firewall") => has_type::<Firewall>(record),
         Some("operation") => has_type::<OperationState>(record),
-        _ => true,
+        _ => record.is_object(),
     }
 }

@@ -2,19 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::fmt;
 use std::thread;
 use std::time::Duration;
 
 use cli::{Context, Result};
 use cluster_records::ProbeResult;
 use platform::{BmcKind, Platform};
-use process::{ProcessExit, RunOptions};
+use process::{ProcessExit, RunOptions, RunOutput};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use values::quoting::shell_word;
 
 use super::facts::Unit;
 use super::host::{Caller, Prober, Settings};
+use super::line::{Line, is_scrape};
 use super::{StatusArgs, output};
 use crate::catalog;
 use crate::remote::HostResult;
@@ -36,37 +38,44 @@ pub(super) const RATES_DIR: &str = "/run/bareplane-monitor";
 #[derive(Clone, Debug, Default)]
 pub(super) struct Probe {
     /// Standard output and standard error.
-    pub(super) lines: Vec<String>,
+    pub(super) lines: Vec<Line>,
     /// The exit status; `None` if it had not ended by the deadline.
     pub(super) status: Option<i32>,
     /// The reason why the output is not the complete result, although the check has ended.
     pub(super) defect: Option<String>,
 }
 
-impl From<process::RunOutput> for Probe {
-    fn from(output: process::RunOutput) -> Self {
-        let text = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-        let status = if let ProcessExit::Code(status) = output.exit { Some(status) } else { None };
-        let lines = text.iter().flat_map(|text| text.lines()).map(str::to_owned).collect();
+impl From<RunOutput> for Probe {
+    fn from(output: RunOutput) -> Self {
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         Self {
-            lines,
-            status,
+            lines: stdout.lines().chain(stderr.lines()).map(Line::parse).collect(),
+            status: if let ProcessExit::Code(status) = output.exit { Some(status) } else { None },
             defect: if output.is_truncated { Some("too much output".to_owned()) } else { None },
         }
     }
 }
 
+impl From<ProbeResult> for Probe {
+    fn from(result: ProbeResult) -> Self {
+        let mut lines: Vec<_> = result.records.into_iter().map(Line::Record).collect();
+        lines.extend(result.messages.iter().map(|message| Line::parse(message)));
+        Self { lines, status: result.status, defect: None }
+    }
+}
+
 impl Probe {
-    pub(super) fn passed(lines: Vec<String>) -> Self {
+    pub(super) fn passed(lines: Vec<Line>) -> Self {
         Self { lines, status: Some(0), defect: None }
     }
 
     pub(super) fn of_records(records: impl IntoIterator<Item = impl Serialize>) -> Self {
-        Self::passed(records.into_iter().map(|record| serde_json::json!(record).to_string()).collect())
+        Self::passed(records.into_iter().map(|record| Line::Record(serde_json::json!(record))).collect())
     }
 
     pub(super) fn failed(message: String) -> Self {
-        Self { lines: vec![message], status: Some(2), defect: None }
+        Self { lines: vec![Line::Text(message)], status: Some(2), defect: None }
     }
 
     /// Takes status 1 of a program of the system for an error, and not for a verdict.
@@ -82,12 +91,16 @@ impl Probe {
 
     /// Returns the records of one type. One that cannot be read is a `defect`.
     pub(super) fn records<T: DeserializeOwned>(&self, kind: &str) -> Vec<T> {
-        let prefix = format!("{{\"record\":\"{kind}\"");
-        self.lines
-            .iter()
-            .filter(|line| line.starts_with(&prefix))
-            .filter_map(|line| serde_json::from_str(line).ok())
-            .collect()
+        self.lines.iter().filter_map(|line| line.record_of(kind)).collect()
+    }
+
+    /// Returns the lines that are neither records nor hints.
+    pub(super) fn text_lines(&self) -> impl DoubleEndedIterator<Item = &str> {
+        self.lines.iter().filter_map(Line::as_text)
+    }
+
+    pub(super) fn last_message(&self) -> Option<&str> {
+        self.text_lines().next_back()
     }
 
     /// Whether the check came to a result, good or bad.
@@ -112,11 +125,10 @@ impl Probe {
 
     /// Returns why the check has no result.
     pub(super) fn problem(&self) -> String {
-        let message = self.lines.iter().rfind(|line| !line.starts_with('{') && !line.starts_with("hint: "));
-        match (self.status, message) {
-            (None, _) => "no result within the time limit".to_owned(),
-            (Some(_), Some(message)) => message.clone(),
-            (Some(status), None) => format!("the check ended with status {status}"),
+        let Some(status) = self.status else { return "no result within the time limit".to_owned() };
+        match self.last_message() {
+            Some(message) => message.to_owned(),
+            None => format!("the check ended with status {status}"),
         }
     }
 
@@ -125,46 +137,83 @@ impl Probe {
     }
 }
 
+/// The reason why a host ran no check.
+#[derive(Clone, Debug)]
+pub(super) enum HostFailure {
+    NoCommands,
+    NotRoot,
+    Timeout,
+    /// The login has failed, for the reason that ssh gives.
+    Ssh(String),
+    NoBash,
+}
+
+impl HostFailure {
+    /// Returns `None` if the host has run its checks.
+    fn find(result: &HostResult, probes: &BTreeMap<String, Probe>) -> Option<Self> {
+        // The script reports the login first, and the commands only if they are missing.
+        let Some(login) = probes.get("login") else {
+            if result.error.as_deref() == Some("timeout") {
+                return Some(Self::Timeout);
+            }
+            return Some(result.failure().map_or(Self::NoBash, Self::Ssh));
+        };
+
+        if probes.contains_key("commands") {
+            return Some(Self::NoCommands);
+        }
+        if login.status != Some(0) {
+            return Some(Self::NotRoot);
+        }
+        None
+    }
+
+    /// Whether it is about the network, so that no other login would work either.
+    pub(super) fn is_silence(&self) -> bool {
+        match self {
+            Self::Timeout => true,
+            Self::Ssh(reason) => {
+                let reason = reason.to_lowercase();
+                ["timed out", "time limit", "no route", "unreachable"]
+                    .iter()
+                    .any(|words| reason.contains(words))
+            }
+            Self::NoCommands | Self::NotRoot | Self::NoBash => false,
+        }
+    }
+}
+
+impl fmt::Display for HostFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoCommands => "Bareplane's commands are missing, or of an earlier release",
+            Self::NotRoot => "the login is not root; add --become",
+            Self::Timeout => "no response within the time limit",
+            Self::Ssh(reason) => reason,
+            Self::NoBash => "it does not run bash",
+        })
+    }
+}
+
 /// The checks of one host.
 #[derive(Clone, Debug, Default)]
 pub(super) struct HostProbes {
-    /// The reason why the host ran no check.
-    pub(super) failure: Option<String>,
+    pub(super) failure: Option<HostFailure>,
     probes: BTreeMap<String, Probe>,
 }
 
 impl From<&HostResult> for HostProbes {
     fn from(result: &HostResult) -> Self {
-        let lines = result.stdout.iter().flat_map(|output| output.lines());
         let mut probes = BTreeMap::new();
-
-        // A record that cannot be read leaves its check without a result.
-        for ProbeResult { check, status, records, messages } in
-            lines.filter_map(|line| serde_json::from_str(line).ok())
-        {
-            probes.insert(
-                check,
-                Probe {
-                    lines: records.iter().map(ToString::to_string).chain(messages).collect(),
-                    status,
-                    defect: None,
-                },
-            );
+        for line in result.stdout.as_deref().unwrap_or_default().lines() {
+            // A record that cannot be read leaves its check without a result.
+            let Ok(record) = serde_json::from_str::<ProbeResult>(line) else { continue };
+            let name = record.check.clone();
+            let probe = Probe::from(record).validated(&name);
+            probes.insert(name, probe);
         }
 
-        let failure = match probes.get("login") {
-            Some(_) if probes.contains_key("commands") => {
-                Some("Bareplane's commands are missing, or of an earlier release".to_owned())
-            }
-            Some(login) if login.status == Some(0) => None,
-            Some(_) => Some("the login is not root; add --become".to_owned()),
-            None if result.error.as_deref() == Some("timeout") => {
-                Some("no response within the time limit".to_owned())
-            }
-            None => Some(result.failure().unwrap_or_else(|| "it does not run bash".to_owned())),
-        };
-        let validate = |(name, probe): (String, Probe)| (name.clone(), probe.validated(&name));
-        Self { failure, probes: probes.into_iter().map(validate).collect() }
+        Self { failure: HostFailure::find(result, &probes), probes }
     }
 }
 
@@ -191,16 +240,19 @@ impl Probes {
 
         let commands = local_commands(args, platform, limit * 4 / 5);
         thread::scope(|scope| {
-            let start = |(area, argv)| scope.spawn(move || (area, run_local(area, argv, limit)));
-            let threads: Vec<_> = commands.into_iter().map(start).collect();
+            let mut threads = Vec::new();
+            for (area, argv) in commands {
+                threads.push(scope.spawn(move || (area, run_local(area, argv, limit))));
+            }
+
             let results = args.remote.run_script(platform, &script, &["{name}"], limit)?;
-            Ok(Self {
-                hosts: results.iter().map(|result| (result.host.clone(), result.into())).collect(),
-                local: threads
-                    .into_iter()
-                    .map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-                    .collect(),
-            })
+            let hosts = results.iter().map(|result| (result.host.clone(), result.into())).collect();
+
+            let mut local = Vec::new();
+            for thread in threads {
+                local.push(thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+            }
+            Ok(Self { hosts, local })
         })
     }
 
@@ -292,48 +344,58 @@ pub(super) fn local_commands(
 }
 
 fn run_local(area: &str, argv: Vec<OsString>, timeout: Duration) -> Probe {
-    let mut probe = run_command(argv, Vec::new(), timeout);
-    if area == "hardware" && probe.status.is_some() {
-        // The status reports failed scrapes itself.
-        let is_reading = |line: &&String| line.starts_with('{') && !line.starts_with(r#"{"record":"scrape""#);
-        let metrics: String = probe.lines.iter().filter(is_reading).map(|line| format!("{line}\n")).collect();
-        if !metrics.is_empty() {
-            let verdict = judge_readings(&metrics).validated("limits");
-            probe.defect = probe.defect.or(verdict.shortfall());
-            probe.lines.extend(verdict.lines);
-        }
-    }
+    let output = match run_command(argv, Vec::new(), timeout) {
+        Ok(output) => output,
+        Err(error) => return not_run(&error).validated(area),
+    };
+    let metrics = if area == "hardware" { without_scrapes(&output.stdout) } else { String::new() };
 
+    let mut probe = Probe::from(output);
+    if probe.status.is_some() && !metrics.is_empty() {
+        let verdict = judge_readings(&metrics).validated("limits");
+        probe.defect = probe.defect.or(verdict.shortfall());
+        probe.lines.extend(verdict.lines);
+    }
     probe.validated(area)
+}
+
+/// Returns a collector's records as input for thresh. The status reports failed scrapes itself.
+fn without_scrapes(stdout: &[u8]) -> String {
+    let text = String::from_utf8_lossy(stdout);
+    let readings = text.lines().filter(|line| line.starts_with('{') && !is_scrape(line));
+    readings.map(|line| format!("{line}\n")).collect()
 }
 
 /// Checks metrics against the limits that their machines report.
 fn judge_readings(metrics: &str) -> Probe {
-    let file =
-        tempfile::NamedTempFile::new().and_then(|file| std::fs::write(&file, MACHINE_LIMITS).map(|()| file));
-    let limits = match file {
+    let limits = match write_limits() {
         Ok(limits) => limits,
         Err(error) => return Probe::failed(format!("writing a temporary file: {error}")),
     };
-    run_command(
-        vec!["thresh".into(), "-q".into(), "--findings-only".into(), limits.path().into()],
-        metrics.into(),
-        CLOSING_TIME * 10,
-    )
+
+    let argv = vec!["thresh".into(), "-q".into(), "--findings-only".into(), limits.path().into()];
+    match run_command(argv, metrics.into(), CLOSING_TIME * 10) {
+        Ok(output) => output.into(),
+        Err(error) => not_run(&error),
+    }
 }
 
-fn run_command(mut argv: Vec<OsString>, input: Vec<u8>, timeout: Duration) -> Probe {
+fn write_limits() -> std::io::Result<tempfile::NamedTempFile> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, MACHINE_LIMITS)?;
+    Ok(file)
+}
+
+fn run_command(mut argv: Vec<OsString>, input: Vec<u8>, timeout: Duration) -> Result<RunOutput> {
+    let name = argv.remove(0);
+    let mut command = catalog::command(&name.to_string_lossy())?;
     let options =
         RunOptions { input, max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
-    let name = argv.remove(0);
-    let output = catalog::command(&name.to_string_lossy())
-        .and_then(|mut command| process::run(command.args(argv), &options).context("running a check"));
+    process::run(command.args(argv), &options).context("running a check")
+}
 
-    match output {
-        Ok(output) => output.into(),
-        Err(error) => {
-            let hint = error.hint_text().map_or_default(|hint| format!("; {hint}"));
-            Probe::failed(format!("{error}{hint}"))
-        }
-    }
+/// Returns the output of a check that could not be started.
+fn not_run(error: &cli::Error) -> Probe {
+    let hint = error.hint_text().map_or_default(|hint| format!("; {hint}"));
+    Probe::failed(format!("{error}{hint}"))
 }

@@ -1,5 +1,6 @@
 //! Notes the single points of failure.
 
+use cluster_records::subject::{ObjectRef, Subject};
 use records::{Finding, Severity};
 
 use super::cluster::kubectl;
@@ -18,18 +19,26 @@ pub(super) fn judge(survey: &Survey, area: &mut Report) {
     let result = survey.cluster_result("redundancy", Probe::has_result, &mut report);
     area.findings.append(&mut report.findings);
     if let Some((_, probe)) = result {
-        report.adopt(probe.records("finding"), |finding| match finding.target.split_once('/') {
-            Some((namespace, object))
-                if finding.check == "replicas-on-one-node" && object.starts_with("deployment/") =>
-            {
-                kubectl(survey, &shell_line(&["-n", namespace, "rollout", "restart", object]))
-            }
-            Some((namespace, object)) => kubectl(survey, &shell_line(&["-n", namespace, "describe", object])),
-            None if finding.check == "single-host" => survey.args.remote.flow_line("cluster-up plan"),
-            None => kubectl(survey, "describe nodes"),
-        });
+        report.adopt(probe.records("finding"), |finding| next_command(survey, finding));
     }
 
     let note = |finding| Finding { status: records::Status::Warn, severity: Severity::Info, ..finding };
     area.notes.extend(report.findings.into_iter().map(note));
+}
+
+fn next_command(survey: &Survey, finding: &Finding) -> String {
+    if finding.check == "single-host" {
+        return survey.args.remote.flow_line("cluster-up plan");
+    }
+
+    let subject = Subject::decode(&finding.check, &finding.target);
+    let Subject::Object(ObjectRef { namespace: Some(namespace), kind, name }) = subject else {
+        return kubectl(survey, "describe nodes");
+    };
+
+    let object = format!("{kind}/{name}");
+    if finding.check == "replicas-on-one-node" && kind == "deployment" {
+        return kubectl(survey, &shell_line(&["-n", namespace, "rollout", "restart", &object]));
+    }
+    kubectl(survey, &shell_line(&["-n", namespace, "describe", &object]))
 }

@@ -9,6 +9,7 @@ use records::{Finding, Severity, Status};
 use serde::Deserialize;
 
 use super::cluster::kubectl;
+use super::line::Line;
 use super::probes::{MAX_AGE, Probe, reads_bmcs};
 use super::report::{Report, coarse};
 use super::{Scope, Survey};
@@ -112,7 +113,6 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
     }
 
     let mut report = Report::new("monitoring");
-    let mut reporting = 0;
     for probe in survey.probes.local("monitoring") {
         judge_recipients(survey, probe, &mut report);
     }
@@ -127,54 +127,47 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
         survey.results(survey.platform.hosts.iter(), "ages", &mut report);
     }
 
+    let mut reporting = 0;
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
-        if !survey.require_units(
-            host,
-            units,
-            &["zabbix-agent.service", "bareplane-checks.timer"],
-            &mut report,
-        ) || survey.scope != Scope::Everything
-            || !survey.probes.get(host, "ages").is_complete()
-        {
+        let wanted = ["zabbix-agent.service", "bareplane-checks.timer"];
+        let all_run = survey.require_units(host, units, &wanted, &mut report);
+        let has_ages = survey.scope == Scope::Everything && survey.probes.get(host, "ages").is_complete();
+        if !all_run || !has_ages {
             continue;
         }
 
-        let next = survey.ssh(host, "journalctl -u bareplane-checks -n 20");
-        match (survey.age(host, "sent"), survey.age(host, "monitoring")) {
-            (Some(age), _) if age <= MAX_AGE => {
-                reporting += 1;
-                judge_heartbeat(survey, host, &mut report);
-            }
-            (_, Some(age)) if age <= MAX_AGE => {
-                _ = report.add(
-                    Status::Warn,
-                    "reporting",
-                    host,
-                    "its first checks have not reached Zabbix yet",
-                    &next,
-                );
-            }
-            (_, None) => report.not_checked(
-                host,
-                "its agent was not set up by cluster-up",
-                &survey.args.remote.flow_line("cluster-up"),
-            ),
-            _ => {
-                _ = report.add(
-                    Status::Fail,
-                    "reporting",
-                    host,
-                    "Zabbix has not accepted its checks for five minutes",
-                    &next,
-                );
-            }
+        if survey.age(host, "sent").is_some_and(|age| age <= MAX_AGE) {
+            reporting += 1;
+            judge_heartbeat(survey, host, &mut report);
+        } else {
+            judge_silent_agent(survey, host, &mut report);
         }
     }
 
-    report.with_summary(format!(
-        "{reporting} of {} report to Zabbix",
-        plural(survey.platform.hosts.len(), "host")
-    ))
+    let total = plural(survey.platform.hosts.len(), "host");
+    report.with_summary(format!("{reporting} of {total} report to Zabbix"))
+}
+
+/// Reports a host whose checks Zabbix has not accepted lately.
+fn judge_silent_agent(survey: &Survey, host: &str, report: &mut Report) {
+    let Some(age_of_setup) = survey.age(host, "monitoring") else {
+        let next = survey.args.remote.flow_line("cluster-up");
+        report.not_checked(host, "its agent was not set up by cluster-up", &next);
+        return;
+    };
+
+    let next = survey.ssh(host, "journalctl -u bareplane-checks -n 20");
+    if age_of_setup <= MAX_AGE {
+        report.add(Status::Warn, "reporting", host, "its first checks have not reached Zabbix yet", &next);
+    } else {
+        report.add(
+            Status::Fail,
+            "reporting",
+            host,
+            "Zabbix has not accepted its checks for five minutes",
+            &next,
+        );
+    }
 }
 
 /// Warns of a control plane that could not notice a Zabbix which takes values but sends nothing.
@@ -240,40 +233,19 @@ pub(super) fn logs(survey: &Survey) -> Report {
     }
 
     if survey.platform.logging.is_none() {
-        let has_findings = !report.findings.is_empty();
-        return if has_findings {
-            report.with_summary("arrival not checked")
-        } else {
-            Report::absent("logs", "logging")
-        };
+        if report.findings.is_empty() {
+            return Report::absent("logs", "logging");
+        }
+        return report.with_summary("arrival not checked");
     }
 
     let mut troubled = BTreeSet::new();
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
-        let has_role = |role| survey.platform.host(host).is_some_and(|host| host.has_role(role));
-        let mut wanted = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
-        if (has_role(Role::ControlPlane) || has_role(Role::Worker))
-            && survey.platform.shipper_image().is_none()
-        {
-            wanted.extend(["bareplane-logs-pods.service", "bareplane-logs-metadata.service"]);
-        }
-        if has_role(Role::ControlPlane) && survey.platform.shipped_audit_log().is_some() {
-            wanted.push("bareplane-logs-audit.service");
-        }
-
+        let wanted = shipper_units(survey.platform, host);
         if !survey.require_units(host, units, &wanted, &mut report) {
             troubled.insert(host);
         } else if let Some(age) = survey.age(host, "batch") {
-            let is_server_down = survey.probes.get(host, "log-servers").status == Some(1);
-            report
-                .add(
-                    Status::Fail,
-                    alarms::BACKLOG.check,
-                    host,
-                    format!("logs have been waiting for {}", coarse(age)),
-                    &shipper_log(survey, host),
-                )
-                .severity = if is_server_down { Severity::Medium } else { Severity::High };
+            report_backlog(survey, host, age, &mut report);
             troubled.insert(host);
         }
     }
@@ -281,7 +253,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
     let Some(search) = survey.probes.local("logs").next() else {
         if let Some((_, probe)) = survey.cluster_result("log-servers", Probe::has_result, &mut report) {
             report.adopt(probe.records("finding"), |finding| shell_line(&["curl", "-v", &finding.target]));
-            for finding in report.findings.iter_mut() {
+            for finding in &mut report.findings {
                 finding.target.insert_str(0, "Elasticsearch at ");
             }
         }
@@ -301,7 +273,8 @@ pub(super) fn logs(survey: &Survey) -> Report {
         return report.with_summary("arrival not checked");
     }
 
-    let heartbeats = search.lines.iter().filter_map(|line| serde_json::from_str::<Heartbeat>(line).ok());
+    let documents = search.lines.iter().filter_map(Line::as_record);
+    let heartbeats = documents.filter_map(|document| Heartbeat::deserialize(document).ok());
     let arrived: BTreeSet<_> = heartbeats.map(|heartbeat| heartbeat.message).collect();
     let names =
         survey.platform.hosts.iter().map(|host| host.name.as_str()).filter(|name| !troubled.contains(name));
@@ -321,6 +294,30 @@ pub(super) fn logs(survey: &Survey) -> Report {
         arriving.len(),
         plural(survey.platform.hosts.len(), "host")
     ))
+}
+
+/// Returns the units that ship the logs of a host.
+fn shipper_units(platform: &platform::Platform, host: &str) -> Vec<&'static str> {
+    let has_role = |role| platform.host(host).is_some_and(|host| host.has_role(role));
+    let is_node = has_role(Role::ControlPlane) || has_role(Role::Worker);
+
+    let mut units = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
+    if is_node && platform.shipper_image().is_none() {
+        units.extend(["bareplane-logs-pods.service", "bareplane-logs-metadata.service"]);
+    }
+    if has_role(Role::ControlPlane) && platform.shipped_audit_log().is_some() {
+        units.push("bareplane-logs-audit.service");
+    }
+    units
+}
+
+fn report_backlog(survey: &Survey, host: &str, age: Duration, report: &mut Report) {
+    let why = format!("logs have been waiting for {}", coarse(age));
+    let finding = report.add(Status::Fail, alarms::BACKLOG.check, host, why, &shipper_log(survey, host));
+
+    // A server that is down has a finding of its own.
+    let is_server_down = survey.probes.get(host, "log-servers").status == Some(1);
+    finding.severity = if is_server_down { Severity::Medium } else { Severity::High };
 }
 
 /// Reports what the shippers of a host have lost, or are not reading.

@@ -6,6 +6,7 @@ use clap::Parser;
 use serde_json::json;
 
 use super::facts::{Disk, FileAge, Sample, SilentNode, Unit};
+use super::line::Line;
 use super::probes::{HostProbes, Probe};
 use super::*;
 use crate::remote::HostResult;
@@ -120,7 +121,7 @@ fn group_that_lost_messages_fails() {
     let report = judge(
         "kafka",
         &[],
-        vec![("kafka", Probe { lines: vec![line.to_owned()], status: Some(1), defect: None })],
+        vec![("kafka", Probe { lines: vec![Line::parse(line)], status: Some(1), defect: None })],
     );
     assert_eq!(problems(&report), ["offsets billing"]);
 }

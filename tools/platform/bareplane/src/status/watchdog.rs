@@ -8,21 +8,17 @@ use cli::{Context, Error, Result};
 use jiff::Timestamp;
 use platform::alerting::{Labels, WebhookFields, WebhookFormat};
 use platform::{Mail, Platform};
+use records::host_files::{
+    MONITOR_DIR, NOTIFY_CA, NOTIFY_MAIL_SECRET, NOTIFY_MAIL_SERVER, NOTIFY_ROUTING_KEY, NOTIFY_WEBHOOK,
+};
 use serde_json::json;
 
 use super::heartbeat::Outage;
 use super::http::Endpoint;
-use super::monitor::STATE_DIR;
 use super::{connection, curl};
 
 /// Has the start of an outage. A full disk does not affect /run.
 const OUTAGE_DIR: &str = "/run/bareplane-zabbix-outage";
-const MAIL_SECRET: &str = "/etc/bareplane/agents/notify-mail-secret";
-/// Has the recipients' mail exchanger, if the document names no server.
-const MAIL_SERVER: &str = "/etc/bareplane/agents/notify-mail-server";
-const WEBHOOK: &str = "/etc/bareplane/agents/notify-webhook";
-const ROUTING_KEY: &str = "/etc/bareplane/agents/notify-routing-key";
-const CA_FILE: &str = "/etc/bareplane/agents/notify-ca.crt";
 /// The third failed run in a row sends the message, so that a restart of Zabbix sends none.
 const MIN_OUTAGE: Duration = Duration::from_secs(100);
 const WEBHOOK_TIMEOUT: Duration = Duration::from_secs(20);
@@ -49,7 +45,7 @@ impl Channel<'_> {
     /// Returns the files that say that this channel has an open problem. The first can be written while the disk is
     /// full, and the second survives a reboot.
     fn markers(self) -> [PathBuf; 2] {
-        [OUTAGE_DIR, STATE_DIR].map(|dir| Path::new(dir).join(format!("outage-sent-by-{}", self.name())))
+        [OUTAGE_DIR, MONITOR_DIR].map(|dir| Path::new(dir).join(format!("outage-sent-by-{}", self.name())))
     }
 
     fn has_open_problem(self) -> bool {
@@ -73,7 +69,8 @@ struct Message<'a> {
 fn mail_server(mail: &Mail) -> Result<String> {
     match &mail.server {
         Some(server) => Ok(server.clone()),
-        None => Ok(read_secret(MAIL_SERVER)?.trim().to_owned()),
+        // The file has the recipients' mail exchanger.
+        None => Ok(read_secret(NOTIFY_MAIL_SERVER)?.trim().to_owned()),
     }
 }
 
@@ -177,7 +174,7 @@ impl Watchdog<'_> {
     }
 
     fn webhook(&self) -> Result<Endpoint> {
-        Endpoint::new(self.platform, &read_secret(WEBHOOK)?, CA_FILE, WEBHOOK_TIMEOUT)
+        Endpoint::new(self.platform, &read_secret(NOTIFY_WEBHOOK)?, NOTIFY_CA, WEBHOOK_TIMEOUT)
     }
 
     /// Fails unless the channel's server accepts a connection.
@@ -218,7 +215,7 @@ impl Watchdog<'_> {
                 let text = format!(
                     "{headers}\nMIME-Version: 1.0\nContent-Type: text/plain; charset=utf-8\n\n{body}\n"
                 );
-                curl::send(self.mail_options(mail)?, &text.replace('\n', "\r\n"), CA_FILE, &context)
+                curl::send(self.mail_options(mail)?, &text.replace('\n', "\r\n"), NOTIFY_CA, &context)
             }
             Channel::Webhook(format) => {
                 let id = &format!("zabbix-{}", self.platform.cluster.name);
@@ -244,7 +241,7 @@ impl Watchdog<'_> {
                         now + Duration::from_hours(if is_resolved { 0 } else { 365 * 24 })
                     ),
                     routing_key: &if format == Some(WebhookFormat::Pagerduty) {
-                        read_secret(ROUTING_KEY)?.trim().to_owned()
+                        read_secret(NOTIFY_ROUTING_KEY)?.trim().to_owned()
                     } else {
                         String::new()
                     },
@@ -278,7 +275,7 @@ impl Watchdog<'_> {
             .get("mail")
             .and_then(|login| login.password.as_ref().and(login.user.as_ref()))
         {
-            options.push(("user", format!("{user}:{}", read_secret(MAIL_SECRET)?)));
+            options.push(("user", format!("{user}:{}", read_secret(NOTIFY_MAIL_SECRET)?)));
         }
         Ok(options)
     }

@@ -1,6 +1,7 @@
 //! Summarizes the cluster's workloads and Argo CD's applications. `components` adds the findings of cluster-verify.
 
 use cluster_records::alarms::VOLUME_BACKUP;
+use cluster_records::subject::{ObjectRef, Subject};
 use records::Finding;
 
 use super::Survey;
@@ -21,10 +22,20 @@ fn summary(probe: &Probe) -> Option<String> {
     let findings = probe.records::<Finding>("finding");
     let workloads = findings.iter().find(|finding| finding.check == "workloads")?.current.clone()?;
 
-    let mut ages = Vec::new();
+    let mut parts = vec![workloads];
     for finding in findings.iter().filter(|finding| finding.check == VOLUME_BACKUP.check) {
-        let claim = finding.target.replacen("/pvc/", "/", 1);
-        ages.push(format!("{claim}: {}", finding.current.as_deref().unwrap_or("no backup")));
+        let age = finding.current.as_deref().unwrap_or("no backup");
+        parts.push(format!("{}: {age}", claim_name(finding)));
     }
-    Some([workloads].into_iter().chain(ages).collect::<Vec<_>>().join("; "))
+    Some(parts.join("; "))
+}
+
+/// Returns the claim that a finding is about, as `NAMESPACE/NAME`.
+fn claim_name(finding: &Finding) -> String {
+    match Subject::decode(&finding.check, &finding.target) {
+        Subject::Object(ObjectRef { namespace: Some(namespace), kind: "pvc", name }) => {
+            format!("{namespace}/{name}")
+        }
+        _ => finding.target.clone(),
+    }
 }

@@ -5,13 +5,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use process::RunOptions;
+use records::host_files::{AGENTS_DIR, MONITOR_DIR};
 
 use super::Prober;
-use crate::status::monitor::STATE_DIR;
+use crate::status::line::{Line, is_scrape};
 use crate::status::probes::{MACHINE_LIMITS, MAX_OUTPUT_BYTES, Probe, RATES_DIR};
 
 const PKI: &str = "/etc/kubernetes/pki";
-pub(super) const AGENTS_DIR: &str = "/etc/bareplane/agents";
 
 impl Prober {
     /// Runs a program. `words` are split at blanks, and `arguments` follow them unchanged.
@@ -27,11 +27,7 @@ impl Prober {
         let Some(program) =
             std::env::split_paths(&path).map(|directory| directory.join(name)).find(|file| file.is_file())
         else {
-            return Probe {
-                lines: vec![format!("{name}: command not found")],
-                status: Some(127),
-                defect: None,
-            };
+            return Probe { status: Some(127), ..Probe::failed(format!("{name}: command not found")) };
         };
 
         let mut command = Command::new(program);
@@ -47,8 +43,10 @@ impl Prober {
             max_output_bytes: MAX_OUTPUT_BYTES,
             ..RunOptions::with_timeout(timeout)
         };
-        process::run(&mut command, &options)
-            .map_or_else(|error| Probe::failed(format!("{name}: {error}")), Probe::from)
+        match process::run(&mut command, &options) {
+            Ok(output) => output.into(),
+            Err(error) => Probe::failed(format!("{name}: {error}")),
+        }
     }
 
     fn check(&self, words: &str, arguments: &[&str]) -> Probe {
@@ -65,8 +63,11 @@ impl Prober {
 
     fn check_urls(&self, ca_name: &str, urls: &[String]) -> Probe {
         let ca_file = format!("{AGENTS_DIR}/{ca_name}");
-        let option = ["--ca-file", &ca_file].into_iter().filter(|_| Path::new(&ca_file).exists());
-        self.check("cluster-verify urls", &urls.iter().map(String::as_str).chain(option).collect::<Vec<_>>())
+        let mut arguments: Vec<_> = urls.iter().map(String::as_str).collect();
+        if Path::new(&ca_file).exists() {
+            arguments.extend(["--ca-file", &ca_file]);
+        }
+        self.check("cluster-verify urls", &arguments)
     }
 }
 
@@ -130,25 +131,26 @@ pub(super) fn certificates(prober: &Prober) -> Probe {
 
 /// Returns the scrapes of the last poll, and the findings of the poller's own run of thresh, which has the state for delays.
 pub(super) fn hardware(_: &Prober) -> Probe {
-    let path = format!("{STATE_DIR}/readings");
+    let path = format!("{MONITOR_DIR}/readings");
     let readings = match std::fs::read_to_string(&path) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Probe::passed(Vec::new()),
         Err(error) => return Probe::failed(format!("reading {path}: {error}")),
         Ok(readings) => readings,
     };
 
-    let mut probe = match std::fs::read_to_string(format!("{STATE_DIR}/findings")) {
-        Ok(findings) => Probe::passed(findings.lines().map(str::to_owned).collect()),
-        Err(error) => return Probe::failed(format!("reading {STATE_DIR}/findings: {error}")),
+    let path = format!("{MONITOR_DIR}/findings");
+    let findings = match std::fs::read_to_string(&path) {
+        Ok(findings) => findings,
+        Err(error) => return Probe::failed(format!("reading {path}: {error}")),
     };
-    probe.lines.retain(|line| !line.contains(r#""check":"scrape-up""#));
-    probe.lines.splice(
-        ..0,
-        readings.lines().filter(|line| line.starts_with(r#"{"record":"scrape""#)).map(str::to_owned),
-    );
-    probe
+
+    let scrapes = readings.lines().filter(|line| is_scrape(line));
+    let mut lines: Vec<_> = scrapes.chain(findings.lines()).map(Line::parse).collect();
+    // The status reports failed scrapes itself.
+    lines.retain(|line| line.as_record().is_none_or(|record| record["check"] != "scrape-up"));
+    Probe::passed(lines)
 }
 
 pub(super) fn machine_limits(prober: &Prober) -> Probe {
-    prober.command(&format!("thresh -q --findings-only - {STATE_DIR}/readings"), &[], MACHINE_LIMITS)
+    prober.command(&format!("thresh -q --findings-only - {MONITOR_DIR}/readings"), &[], MACHINE_LIMITS)
 }

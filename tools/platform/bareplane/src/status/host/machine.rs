@@ -5,12 +5,12 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
+use records::host_files::MONITOR_DIR;
 use records::{Finding, Rule, Severity, Status};
 
 use super::system::{age, entries};
 use super::{Caller, Prober};
 use crate::abridged;
-use crate::status::monitor::STATE_DIR;
 use crate::status::probes::Probe;
 
 const RAID: Rule =
@@ -113,16 +113,16 @@ fn reboot(root: &Path) -> Option<Finding> {
 type Pending = BTreeMap<String, u64>;
 
 /// Reads lines of `apt-get -s` such as `Inst libc6 [2.36-9] (2.36-9+deb12u4 Debian-Security:12/stable-security [amd64])`.
-fn pending_updates(lines: &[String], earlier: &Pending, now: u64) -> Pending {
+fn pending_updates<'a>(lines: impl IntoIterator<Item = &'a str>, earlier: &Pending, now: u64) -> Pending {
     let names = lines
-        .iter()
+        .into_iter()
         .filter(|line| line.contains("-security"))
         .filter_map(|line| line.strip_prefix("Inst ")?.split(' ').next());
     names.map(|name| (name.to_owned(), earlier.get(name).copied().unwrap_or(now))).collect()
 }
 
 fn updates(prober: &Prober) -> Option<Finding> {
-    let path = Path::new(STATE_DIR).join("updates.json");
+    let path = Path::new(MONITOR_DIR).join("updates.json");
     let now = UNIX_EPOCH.elapsed().ok()?.as_secs();
     let mut pending: Pending =
         read(&path).and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default();
@@ -134,10 +134,10 @@ fn updates(prober: &Prober) -> Option<Finding> {
     if is_due && prober.settings.caller != Caller::Status {
         let plan = prober.command("apt-get -s -o Debug::NoLocking=1 dist-upgrade", &[], "");
         if plan.status == Some(0) {
-            pending = pending_updates(&plan.lines, &pending, now);
+            pending = pending_updates(plan.text_lines(), &pending, now);
         }
         // On a full disk, the next run tries again.
-        _ = fs::create_dir_all(STATE_DIR);
+        _ = fs::create_dir_all(MONITOR_DIR);
         _ = files::replace(
             &path,
             serde_json::json!(pending).to_string().as_bytes(),
@@ -204,11 +204,7 @@ mod tests {
             "Inst b [1] (2 Debian:12.5/stable [all])",
             "Inst c (2 Ubuntu:24.04/noble-security [all])",
         ];
-        let pending = pending_updates(
-            &lines.map(str::to_owned),
-            &[("a".to_owned(), 5), ("gone".to_owned(), 1)].into(),
-            9,
-        );
+        let pending = pending_updates(lines, &[("a".to_owned(), 5), ("gone".to_owned(), 1)].into(), 9);
         assert_eq!(pending, [("a".to_owned(), 5), ("c".to_owned(), 9)].into());
     }
 }

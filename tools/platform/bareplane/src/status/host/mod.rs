@@ -11,8 +11,8 @@ use cli::{Answer, Context, Input, Out, Result};
 use cluster_records::ProbeResult;
 use platform::{Platform, Role};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
+use super::line::Line;
 use super::probes::Probe;
 
 const MAX_SETTINGS_BYTES: u64 = 16 << 20;
@@ -74,18 +74,6 @@ impl Settings {
         commands: &str,
         [timeout, check_timeout]: [Duration; 2],
     ) -> Result<Self> {
-        let mut reduced = platform.without_addons();
-        // An off-site store is not valid without its login. That has only the location of the secret.
-        reduced.logins.retain(|name, _| name == "backup");
-
-        let mut document = serde_json::to_value(reduced).invalid("printing the document")?;
-        if let Some(sections) = document.as_object_mut() {
-            sections.retain(|name, _| {
-                ["version", "cluster", "network", "load_balancing", "hosts", "logins"]
-                    .contains(&name.as_str())
-            });
-        }
-
         let names = |is_selected: &dyn Fn(&platform::Host) -> bool| -> Vec<_> {
             platform.hosts.iter().filter(|host| is_selected(host)).map(|host| host.name.clone()).collect()
         };
@@ -97,7 +85,7 @@ impl Settings {
         Ok(Self {
             caller,
             commands: commands.to_owned(),
-            document: document.to_string(),
+            document: reduced_document(platform)?,
             balancers: names(&|host| host.has_role(Role::Lb)),
             nodes: names(&|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker)),
             workers: names(&|host| matches!(host.roles[..], [Role::Worker | Role::Monitor])),
@@ -130,6 +118,21 @@ impl Settings {
     pub(super) fn connect_timeout(&self) -> Duration {
         Duration::from_millis((self.check_timeout_ms * 3 / 5).clamp(100, 5000))
     }
+}
+
+/// Returns the sections of the document that the commands read, as JSON.
+fn reduced_document(platform: &Platform) -> Result<String> {
+    const SECTIONS: [&str; 6] = ["version", "cluster", "network", "load_balancing", "hosts", "logins"];
+
+    let mut reduced = platform.without_addons();
+    // An off-site store is not valid without its login. That has only the location of the secret.
+    reduced.logins.retain(|name, _| name == "backup");
+
+    let mut document = serde_json::to_value(reduced).invalid("printing the document")?;
+    if let Some(sections) = document.as_object_mut() {
+        sections.retain(|name, _| SECTIONS.contains(&name.as_str()));
+    }
+    Ok(document.to_string())
 }
 
 /// A host and its settings.
@@ -172,10 +175,7 @@ impl Prober {
             (is_poller, ("hardware", commands::hardware)),
             (is_poller && !is_status, ("machine-limits", commands::machine_limits)),
         ];
-        checks
-            .into_iter()
-            .filter_map(|(is_wanted, check)| if is_wanted { Some(check) } else { None })
-            .collect()
+        checks.into_iter().filter(|(is_wanted, _)| *is_wanted).map(|(_, check)| check).collect()
     }
 
     /// Returns the results in the order in which they end, up to the time limit.
@@ -200,11 +200,12 @@ impl Prober {
 pub(super) fn to_record(check: &str, probe: Probe) -> ProbeResult {
     let mut result = ProbeResult { check: check.to_owned(), status: probe.status, ..ProbeResult::default() };
     for line in probe.lines {
-        match serde_json::from_str(&line) {
-            Ok(record @ Value::Object(_)) => result.records.push(record),
-            _ => result.messages.push(line),
+        match line {
+            Line::Record(record) => result.records.push(record),
+            Line::Damaged(text) | Line::Hint(text) | Line::Text(text) => result.messages.push(text),
         }
     }
+
     if let Some(defect) = probe.defect {
         result.messages.push(format!("bareplane: {defect}"));
         result.status = result.status.max(Some(2));
@@ -215,7 +216,10 @@ pub(super) fn to_record(check: &str, probe: Probe) -> ProbeResult {
 
 pub(crate) fn run(args: &ProbeArgs, out: &mut Out) -> Result {
     let settings = args.settings.parse_json(MAX_SETTINGS_BYTES, |text| serde_json::from_slice(text))?;
-    for (name, probe) in (Prober { host: cli::host_name(args.host.as_deref())?, settings }).run() {
+    let host = cli::host_name(args.host.as_deref())?;
+    let prober = Prober { host, settings };
+
+    for (name, probe) in prober.run() {
         out.emit(&to_record(name, probe))?;
         out.flush()?;
     }

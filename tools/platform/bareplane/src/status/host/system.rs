@@ -8,25 +8,25 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use cluster_records::zabbix;
+use records::host_files::{
+    AGENTS_DIR, CLUSTER_LOCK, FIREWALL_RULES, MONITOR_DIR, ROLL_JOURNAL, ROLL_LOCK, SHIPPER_DIR, STATE_DIR,
+    ZABBIX_PSK,
+};
 
 use super::Prober;
-use super::commands::AGENTS_DIR;
-use crate::status::facts::{Disk, FileAge, Firewall, OperationState, Sample, SilentNode, Unit};
+use crate::status::facts::{Disk, FileAge, Firewall, OperationState, Roll, Sample, SilentNode, Unit};
 use crate::status::heartbeat::MESSAGES_MARKER;
-use crate::status::monitor::STATE_DIR;
 use crate::status::probes::Probe;
 
 const UNITS: &str = "haproxy keepalived zabbix-agent bareplane-backup.timer bareplane-checks.timer bareplane-hardware.timer \
     bareplane-heartbeat.timer bareplane-renewal.timer bareplane-approver.service bareplane-backup.service bareplane-logs-audit.service \
     bareplane-logs-journal.service bareplane-logs-pods.service bareplane-logs-metadata.service bareplane-renewal.service";
-const LOCKS: [&str; 2] = ["/run/bareplane/cluster.lock", "/run/bareplane/node-roll.lock"];
-const ROLL_JOURNAL: &str = "/var/lib/bareplane/node-roll/journal.json";
 /// The states of the log shippers, as units and as a `DaemonSet`.
-const SHIPPER_DIRS: [&str; 2] = ["/var/lib/bareplane/shipper", "/var/lib/node-logs"];
+const SHIPPER_DIRS: [&str; 2] = [SHIPPER_DIR, "/var/lib/node-logs"];
 const WRITTEN_DIRS: [&str; 7] = [
     "/",
     "/var/log",
-    "/var/lib/bareplane",
+    STATE_DIR,
     "/var/lib/containerd",
     "/var/lib/etcd",
     "/var/lib/kubelet",
@@ -45,21 +45,27 @@ fn show_units(prober: &Prober, units: &str) -> Probe {
         .ok()
         .and_then(|text| text.split('.').next()?.parse::<u64>().ok())
         .unwrap_or_default();
-    let unit = |block: &[String]| {
-        let values: BTreeMap<_, _> = block.iter().filter_map(|line| line.split_once('=')).collect();
-        let text = |name: &str| values.get(name).copied().unwrap_or_default();
-        let number = |name: &str| text(name).parse::<u64>().unwrap_or_default();
-        Some(Unit {
-            id: (*values.get("Id")?).to_owned(),
-            state: text("ActiveState").to_owned(),
-            result: text("Result").to_owned(),
-            is_missing: text("LoadState") == "not-found",
-            is_oneshot: text("Type") == "oneshot",
-            restarts: number("NRestarts"),
-            running_s: uptime.saturating_sub(number("ExecMainStartTimestampMonotonic") / 1_000_000),
-        })
-    };
-    Probe::of_records(probe.lines.split(String::is_empty).filter_map(unit))
+
+    // An empty line ends the properties of a unit.
+    let lines: Vec<_> = probe.text_lines().collect();
+    let blocks = lines.split(|line| line.is_empty());
+    Probe::of_records(blocks.filter_map(|block| parse_unit(block, uptime)))
+}
+
+fn parse_unit(lines: &[&str], uptime_s: u64) -> Option<Unit> {
+    let values: BTreeMap<_, _> = lines.iter().filter_map(|line| line.split_once('=')).collect();
+    let text = |name: &str| values.get(name).copied().unwrap_or_default();
+    let number = |name: &str| text(name).parse::<u64>().unwrap_or_default();
+
+    Some(Unit {
+        id: (*values.get("Id")?).to_owned(),
+        state: text("ActiveState").to_owned(),
+        result: text("Result").to_owned(),
+        is_missing: text("LoadState") == "not-found",
+        is_oneshot: text("Type") == "oneshot",
+        restarts: number("NRestarts"),
+        running_s: uptime_s.saturating_sub(number("ExecMainStartTimestampMonotonic") / 1_000_000),
+    })
 }
 
 pub(super) fn units(prober: &Prober) -> Probe {
@@ -95,7 +101,7 @@ fn has_extension(path: &Path, extension: &str) -> bool {
 pub(super) fn ages(prober: &Prober) -> Probe {
     let backups = &prober.settings.backup_dir;
     let mut spooled = Vec::new();
-    for directory in SHIPPER_DIRS.iter() {
+    for directory in SHIPPER_DIRS {
         add_descendants(directory.as_ref(), &mut spooled);
     }
 
@@ -109,15 +115,15 @@ pub(super) fn ages(prober: &Prober) -> Probe {
     let ages = [
         ("backup", entries(backups).filter(|path| has_extension(path, "tar")).filter_map(age).min()),
         ("ca", age("/etc/kubernetes/pki/ca.crt")),
-        ("sent", age(format!("{STATE_DIR}/sent"))),
-        ("heartbeat", age(format!("{STATE_DIR}/{MESSAGES_MARKER}"))),
-        ("monitoring", age(format!("{AGENTS_DIR}/zabbix.psk"))),
-        ("readings", age(format!("{STATE_DIR}/readings"))),
+        ("sent", age(format!("{MONITOR_DIR}/sent"))),
+        ("heartbeat", age(format!("{MONITOR_DIR}/{MESSAGES_MARKER}"))),
+        ("monitoring", age(ZABBIX_PSK)),
+        ("readings", age(format!("{MONITOR_DIR}/readings"))),
         ("zabbix-secrets", age(zabbix::Secrets::PATH)),
         ("zabbix-dump", age(zabbix::DUMP_PATH)),
         ("offsite", age(format!("{backups}/.offsite"))),
         ("offsite-settings", age(format!("{AGENTS_DIR}/backup.json"))),
-        ("progress", [LOCKS[0], ROLL_JOURNAL].into_iter().filter_map(age).min()),
+        ("progress", [CLUSTER_LOCK, ROLL_JOURNAL].into_iter().filter_map(age).min()),
         ("damaged", spool_ages(&|path| has_extension(path, "damaged")).min()),
         ("rejected", spool_ages(&has_rejects).min()),
         (
@@ -166,45 +172,48 @@ pub(super) fn disks(prober: &Prober) -> Probe {
     let others =
         prober.command(&format!("{DF} --local --type=ext4 --type=xfs --type=btrfs --type=zfs"), &[], "");
     let disks: BTreeMap<_, _> = written
-        .lines
-        .iter()
-        .chain(&others.lines)
-        .filter_map(|line| Disk::parse(line))
+        .text_lines()
+        .chain(others.text_lines())
+        .filter_map(Disk::parse)
         .map(|disk| (disk.mount.clone(), disk))
         .collect();
     Probe::of_records(disks.into_values())
 }
 
+fn is_held(lock: &str) -> bool {
+    File::open(lock).is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
+}
+
 pub(super) fn operation(_: &Prober) -> Probe {
-    let is_held = |path: &&str| {
-        File::open(path).is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
-    };
     let journal = match fs::read_to_string(ROLL_JOURNAL) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             return Probe::failed(format!("reading {ROLL_JOURNAL}: {error}"));
         }
         journal => journal.unwrap_or_default(),
     };
-    OperationState::new(LOCKS.iter().any(is_held), &journal)
-        .map_or_else(Probe::failed, |state| Probe::of_records([state]))
+
+    let is_locked = is_held(CLUSTER_LOCK) || is_held(ROLL_LOCK);
+    match Roll::parse_journal(&journal) {
+        Ok(roll) => Probe::of_records([OperationState { is_locked, roll }]),
+        Err(error) => Probe::failed(format!("the journal of node-roll cannot be read: {error}")),
+    }
 }
 
 pub(super) fn firewall(prober: &Prober) -> Probe {
-    if !Path::new("/etc/bareplane/firewall.nft").exists() {
+    if !Path::new(FIREWALL_RULES).exists() {
         return Probe::of_records([Firewall { is_open: false }]);
     }
 
     let probe = prober.command("nft list chain inet bareplane_host input", &[], "");
     if probe.status.is_none() {
-        probe
-    } else {
-        Probe::of_records([Firewall {
-            is_open: !probe.lines.iter().any(|line| line.contains("policy drop")),
-        }])
+        return probe;
     }
+
+    let drops_packets = probe.text_lines().any(|line| line.contains("policy drop"));
+    Probe::of_records([Firewall { is_open: !drops_packets }])
 }
 
-/// Connects to some DNS pods, whose addresses the kubelet may read. A refusal has crossed the network too.
+/// Connects to some DNS pods, whose addresses the kubelet may read.
 pub(super) fn pods(prober: &Prober) -> Probe {
     let words = format!(
         "kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout {}ms get endpoints kube-dns -n kube-system -o",
@@ -220,34 +229,40 @@ pub(super) fn pods(prober: &Prober) -> Probe {
         return probe.as_failure();
     }
 
-    let endpoint = |line: &'_ String| {
-        line.split_once(' ')
-            .and_then(|(address, node)| Some((address.parse::<IpAddr>().ok()?, node.to_owned())))
-    };
-    let mut endpoints: Vec<_> = probe.lines.iter().filter_map(endpoint).collect();
+    let mut endpoints: Vec<_> = probe.text_lines().filter_map(parse_endpoint).collect();
 
     // Each host tries the same ones in each run, and other hosts try others.
     endpoints.sort_by_cached_key(|(address, _)| {
         files::sha256_hex(format!("{} {address}", prober.host).as_bytes())
     });
 
-    let is_silent = |address| {
-        TcpStream::connect_timeout(&(address, 53).into(), prober.settings.connect_timeout())
-            .is_err_and(|error| error.kind() != ErrorKind::ConnectionRefused)
-    };
+    endpoints.truncate(MAX_DNS_PODS);
 
+    let timeout = prober.settings.connect_timeout();
     std::thread::scope(|scope| {
-        let tries: Vec<_> = endpoints
-            .into_iter()
-            .take(MAX_DNS_PODS)
-            .map(|(address, node)| {
-                scope.spawn(move || if is_silent(address) { Some(SilentNode { node }) } else { None })
-            })
-            .collect();
-        Probe::of_records(
-            tries.into_iter().filter_map(|attempt| {
-                attempt.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-            }),
-        )
+        let mut attempts = Vec::new();
+        for (address, node) in endpoints {
+            attempts.push((node, scope.spawn(move || is_silent(address, timeout))));
+        }
+
+        let mut silent_nodes = Vec::new();
+        for (node, attempt) in attempts {
+            if attempt.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)) {
+                silent_nodes.push(SilentNode { node });
+            }
+        }
+        Probe::of_records(silent_nodes)
     })
+}
+
+/// Parses a pod's address and the name of its node.
+fn parse_endpoint(line: &str) -> Option<(IpAddr, String)> {
+    let (address, node) = line.split_once(' ')?;
+    Some((address.parse().ok()?, node.to_owned()))
+}
+
+/// Whether a DNS pod does not respond. A refusal has crossed the network too.
+fn is_silent(address: IpAddr, timeout: Duration) -> bool {
+    let connection = TcpStream::connect_timeout(&(address, 53).into(), timeout);
+    connection.is_err_and(|error| error.kind() != ErrorKind::ConnectionRefused)
 }

@@ -60,6 +60,14 @@ fn finding(check: &str, status: Status) -> String {
     json!(Finding { check: check.into(), target: "shop".into(), status, ..Finding::default() }).to_string()
 }
 
+fn json_lines(records: impl IntoIterator<Item = impl serde::Serialize>) -> Vec<String> {
+    records.into_iter().map(|record| json!(record).to_string()).collect()
+}
+
+fn probe_of(lines: &[String], status: Option<i32>) -> Probe {
+    Probe { lines: lines.iter().map(|line| Line::parse(line)).collect(), status, defect: None }
+}
+
 fn healthy_output(name: &str) -> Vec<String> {
     let units = "haproxy.service keepalived.service zabbix-agent.service bareplane-backup.timer bareplane-checks.timer \
         bareplane-heartbeat.timer bareplane-renewal.timer bareplane-logs-journal.service bareplane-logs-pods.service \
@@ -67,24 +75,21 @@ fn healthy_output(name: &str) -> Vec<String> {
     let age = |(name, age_s): (&str, u64)| FileAge { name: name.into(), age_s };
     let sample = |(name, value): (&str, u64)| Sample { name: name.into(), value };
     let text = match name {
-        "units" => return Probe::of_records(units.split(' ').map(active_unit)).lines,
+        "units" => return json_lines(units.split(' ').map(active_unit)),
         "logs" => return ["lb1", "lb2", "cp1", "w1"].map(|host| json!({"message": host}).to_string()).into(),
         "components" | "objects" | "redundancy" | "nodes" | "urls" | "monitoring" | "machine" => {
             &finding(name, Status::Pass)
         }
         "ages" => {
             let ages = [("backup", 60), ("ca", 60), ("sent", 10), ("monitoring", 9000), ("readings", 10)];
-            return Probe::of_records(ages.map(age)).lines;
+            return json_lines(ages.map(age));
         }
         "disks" => &json!(Disk::parse(" 10%  2% /")).to_string(),
         "shippers" => {
-            return Probe::of_records([("log_tail_spool_full", 0), ("now", 1000)].map(sample)).lines;
+            return json_lines([("log_tail_spool_full", 0), ("now", 1000)].map(sample));
         }
         "steps" => {
-            return Probe::of_records(
-                ["bareplane-shop.target", "bareplane-shop.copy.service"].map(active_unit),
-            )
-            .lines;
+            return json_lines(["bareplane-shop.target", "bareplane-shop.copy.service"].map(active_unit));
         }
         "operation" => &json!(OperationState::default()).to_string(),
         "firewall" => &json!(Firewall { is_open: false }).to_string(),
@@ -117,7 +122,7 @@ fn run_check(name: &str, fault: Option<Fault>) -> Probe {
         Some(Fault::Unparsable) => lines = vec!["<html> 502 Bad Gateway".to_owned()],
     }
 
-    Probe { lines, status, defect: None }
+    probe_of(&lines, status)
 }
 
 fn host_checks() -> BTreeSet<&'static str> {
@@ -204,8 +209,8 @@ fn commands_that_lack_a_check_are_not_excused() {
 
 #[test]
 fn an_unreadable_record_hides_no_other() {
-    let lines = vec![finding("url", Status::Fail), finding("url", Status::Fail).replace("fail", "broken")];
-    let probe = Probe { lines, status: Some(1), defect: None };
+    let lines = [finding("url", Status::Fail), finding("url", Status::Fail).replace("fail", "broken")];
+    let probe = probe_of(&lines, Some(1));
     let run = |name: &str| if name == "urls" { probe.clone() } else { run_check(name, None) };
     let report = survey(Scope::Everything, run).0.into_iter().find(|report| report.area == "urls").unwrap();
     assert_eq!(problems(&report), ["urls-not-checked lab", "url shop"]);
