@@ -23,12 +23,6 @@ use http_client::Trust;
 use http_options::{ProxyArgs, TlsArgs};
 
 pub use account::{AccountArgs, AdoptArgs};
-pub use aws::ServiceClient;
-/// MOVED
-pub mod change {
-    pub use crate::AdoptArgs;
-    pub use aws::change::*;
-}
 
 /// The options for connecting to an AWS service. Whatever they omit is found as by the AWS CLI.
 #[derive(Clone, Debug, clap::Args)]

@@ -5,7 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use aws_options::{AccountArgs, ServiceClient};
+use aws::ServiceClient;
+use aws_options::AccountArgs;
 use cli::{Error, RunContext};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use serde_json::{Value, json};
@@ -87,7 +88,7 @@ pub(crate) fn desired_state(
 
 impl ObjectServer for Fleet {
     fn target(&mut self) -> cli::Result<ServerIdentity> {
-        Ok(aws_options::change::server_identity(&self.ec2, self.is_undo))
+        Ok(aws::change::server_identity(&self.ec2, self.is_undo))
     }
 
     fn read(&mut self, reference: &str) -> cli::Result<Option<Value>> {

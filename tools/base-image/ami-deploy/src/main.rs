@@ -56,7 +56,7 @@ mod template;
 use std::process::ExitCode;
 
 use aws_options::AccountArgs;
-use aws_options::change::AdoptArgs;
+use aws_options::AdoptArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Error, Out, RunContext};
 use plan_apply::objects::{self, JournalArgs};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use aws_options::change::{Tag, foreign_owner, optional_tags, tag_map};
+use aws::change::{Tag, foreign_owner, optional_tags, tag_map};
 use cli::{Context, Error};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};

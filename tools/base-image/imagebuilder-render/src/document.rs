@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use aws_options::change::{Cron, parse_rate_minutes};
+use aws::change::{Cron, parse_rate_minutes};
 use yaml::{Field, Problem, Problems};
 
 use crate::disk::{Disk, KmsKey};

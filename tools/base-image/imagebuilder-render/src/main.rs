@@ -93,7 +93,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use aws_options::AccountArgs;
-use aws_options::change::AdoptArgs;
+use aws_options::AdoptArgs;
 use clap::Parser;
 use cli::{Answer, Input, Out, RunContext};
 use plan_apply::{DesiredObject, ObjectCommand};

@@ -1,7 +1,7 @@
 //! The responses and errors of Image Builder.
 
 use aws::ApiError;
-use aws_options::change::Tags;
+use aws::change::Tags;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 

@@ -1,6 +1,6 @@
 //! Compares a live pipeline or configuration with the desired one, and merges them for an update.
 
-use aws_options::change::{Tags, parse_tags};
+use aws::change::{Tags, parse_tags};
 use plan_apply::is_superset;
 use serde_json::{Value, json};
 

@@ -6,8 +6,8 @@ mod ownership;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use aws_options::ServiceClient;
-use aws_options::change::{WriteTimes, parse_tags, refuse_owned};
+use aws::ServiceClient;
+use aws::change::{WriteTimes, parse_tags, refuse_owned};
 use cli::{Context, Error};
 use plan_apply::{ObjectServer, RefusedChange, ServerIdentity};
 use serde_json::{Value, json};
@@ -135,7 +135,7 @@ impl Store {
 
 impl ObjectServer for Store {
     fn target(&mut self) -> cli::Result<ServerIdentity> {
-        Ok(aws_options::change::server_identity(&self.client, self.location.is_none()))
+        Ok(aws::change::server_identity(&self.client, self.location.is_none()))
     }
 
     fn is_original(&mut self, reference: &str, live: &Value, applied_at: SystemTime) -> cli::Result<bool> {

@@ -77,7 +77,7 @@ use std::cell::RefCell;
 use std::process::ExitCode;
 
 use aws_options::AccountArgs;
-use aws_options::change::AdoptArgs;
+use aws_options::AdoptArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Input, Out, RunContext};
 use plan_apply::{DesiredObject, DocumentArg, ObjectCommand};

@@ -2,7 +2,7 @@
 //!
 //! <https://docs.aws.amazon.com/systems-manager/latest/userguide/reference-cron-and-rate-expressions.html>
 
-use aws_options::change::{Cron, parse_rate_minutes};
+use aws::change::{Cron, parse_rate_minutes};
 
 const MIN_INTERVAL_MINUTES: u32 = 30;
 const MAX_RATE_MINUTES: u64 = 31 * 24 * 60;

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::time::{Duration, SystemTime};
 
 use aws::ErrorClass;
-use aws_options::ServiceClient;
-use aws_options::change::{WriteTimes, foreign_owner, parse_epoch_time, refuse_owned, ssm_tags};
+use aws::ServiceClient;
+use aws::change::{WriteTimes, foreign_owner, parse_epoch_time, refuse_owned, ssm_tags};
 use cli::{Context, Error, Result};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use serde::de::DeserializeOwned;
@@ -315,7 +315,7 @@ fn version_name(content: &Value) -> String {
 
 impl ObjectServer for Store {
     fn target(&mut self) -> Result<ServerIdentity> {
-        Ok(aws_options::change::server_identity(&self.client, self.desired_content.is_none()))
+        Ok(aws::change::server_identity(&self.client, self.desired_content.is_none()))
     }
 
     fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {

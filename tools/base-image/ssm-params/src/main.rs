@@ -89,7 +89,7 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use aws_options::AccountArgs;
-use aws_options::change::AdoptArgs;
+use aws_options::AdoptArgs;
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Duration, Out, RunContext};
 use plan_apply::{DesiredObject, ObjectCommand};

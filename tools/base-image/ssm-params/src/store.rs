@@ -7,8 +7,8 @@ use std::fmt;
 use std::time::{Duration, SystemTime};
 
 use aws::ApiError;
-use aws_options::ServiceClient;
-use aws_options::change::{WriteTimes, parse_epoch_time, refuse_owned, ssm_tags};
+use aws::ServiceClient;
+use aws::change::{WriteTimes, parse_epoch_time, refuse_owned, ssm_tags};
 use cli::{Context, Error, Result};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
@@ -282,7 +282,7 @@ impl Store {
         let prefix = self.prefix.to_string();
         let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [prefix]});
         let listing = self.describe_parameters(Some(filter));
-        let owned = aws_options::change::optional_tags(listing, &prefix)?.unwrap_or_default();
+        let owned = aws::change::optional_tags(listing, &prefix)?.unwrap_or_default();
         let owned_names: BTreeSet<_> = owned.into_iter().map(|metadata| metadata.name).collect();
 
         let orphans = undeclared_names.iter().filter(|name| owned_names.contains(name.as_str()));
@@ -303,7 +303,7 @@ fn live_settings(metadata: &ParameterMetadata) -> Value {
 impl ObjectServer for Store {
     fn target(&mut self) -> Result<ServerIdentity> {
         let is_undo = self.options.mode == Mode::Undo;
-        let target = aws_options::change::server_identity(&self.client, is_undo);
+        let target = aws::change::server_identity(&self.client, is_undo);
         // Any prefix above the parameters can undo, but only the same one resumes an apply.
         Ok(if is_undo { target } else { target.with("prefix", self.prefix.to_string()) })
     }

@@ -1,8 +1,8 @@
 //! The tags that record which document owns a parameter, and which of its settings the document set.
 
+use aws::ServiceClient;
+use aws::change::{Tags, foreign_owner, parse_tags};
 use aws::{ApiError, ErrorClass};
-use aws_options::ServiceClient;
-use aws_options::change::{Tags, foreign_owner, parse_tags};
 use serde_json::{Value, json};
 
 /// The tag that holds the `--prefix` of the document that owns a parameter.

@@ -1,6 +1,6 @@
 //! Checks that the account, the region and the existing resources belong to the document.
 
-use aws_options::change::{Tags, foreign_owner, parse_tags};
+use aws::change::{Tags, foreign_owner, parse_tags};
 use plan_apply::DesiredObject;
 
 use super::Store;

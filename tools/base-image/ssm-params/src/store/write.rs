@@ -1,7 +1,7 @@
 //! Writes one parameter, without creating more than one version of it.
 
+use aws::change::parse_tags;
 use aws::{ApiError, ErrorClass};
-use aws_options::change::parse_tags;
 use cli::{Context, Result};
 use plan_apply::RefusedChange;
 use serde_json::{Value, json};
