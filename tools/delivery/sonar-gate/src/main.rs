@@ -117,10 +117,9 @@ fn check_gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Res
 
 /// Adds a hint to errors that are specific to `SonarQube`.
 fn add_hint(error: Error) -> Error {
-    let message = error.to_string();
-    if message.contains("answered 403") {
+    if error.http_status() == Some(403) {
         error.hint("the token's user needs the permission Browse or Execute Analysis on this project")
-    } else if message.contains("No activity found") {
+    } else if error.to_string().contains("No activity found") {
         error.hint("was report-task.txt left by an earlier run, or by a scan for another server?")
     } else {
         error

@@ -285,7 +285,7 @@ fn index_list(names: &[&str]) -> String {
 }
 
 pub(crate) fn has_status(error: &Error, status: u16) -> bool {
-    error.to_string().contains(&format!("answered {status}"))
+    error.http_status() == Some(status)
 }
 
 fn is_unsupported(error: &Error) -> bool {
