@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use connection::ProxyUrl;
-use connection::tls::{causes, explain};
+use connection::tls::{Problem, causes, explain};
 use fault::{Fault, FaultKind};
 
 use crate::ServerFailures;
@@ -70,6 +70,8 @@ pub enum Error {
     /// The server's certificate is not trusted, or the server rejected the handshake.
     #[error("{text}")]
     Tls {
+        /// The cause.
+        problem: Problem,
         /// The lowercase error code used in records.
         code: &'static str,
         /// The failure in words.
@@ -159,8 +161,8 @@ impl Error {
             Self::Timeout | Self::Connect { .. } | Self::Connection { .. } | Self::ProxyRefusal(_) => {
                 Self::Proxy { proxy: proxy.to_string(), error: Box::new(self) }
             }
-            Self::Tls { code, text, hint } => {
-                Self::Tls { code, text: format!("through the proxy {proxy}: {text}"), hint }
+            Self::Tls { problem, code, text, hint } => {
+                Self::Tls { problem, code, text: format!("through the proxy {proxy}: {text}"), hint }
             }
             other => other,
         }
@@ -248,7 +250,12 @@ impl From<reqwest::Error> for Error {
             return Self::Request(root_message(&error));
         }
         if let Some(explanation) = explain(&error) {
-            return Self::Tls { code: explanation.code(), text: explanation.message, hint: explanation.hint };
+            return Self::Tls {
+                problem: explanation.problem,
+                code: explanation.code(),
+                text: explanation.message,
+                hint: explanation.hint,
+            };
         }
 
         let code = match causes(&error).filter_map(|cause| cause.downcast_ref::<io::Error>()).last() {

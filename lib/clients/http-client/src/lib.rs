@@ -43,7 +43,7 @@ mod tunnel;
 pub use api_client::{ApiClient, RequestLimits};
 pub use client::{Client, Options};
 pub use connection::Proxy;
-pub use connection::tls::{Identity, Trust};
+pub use connection::tls::{Identity, Problem as TlsProblem, Trust};
 pub use credentials::{Header, Token, basic_auth};
 pub use error::{Error, Result, io_error_code};
 pub use failover::ServerFailures;

@@ -165,7 +165,7 @@ impl From<Error> for oci::Error {
 
 /// Whether the server responded to the TLS handshake in plain text.
 pub(crate) fn is_plain_http_server(error: &Http) -> bool {
-    error.code() == "tls" && error.to_string().contains("no TLS on this port")
+    matches!(error, Http::Tls { problem: http_client::TlsProblem::NotTls, .. })
 }
 
 /// Returns a function that wraps an HTTP error with the operation and its URL.

@@ -73,8 +73,7 @@ impl Handler for TransformRun<'_> {
     }
 
     fn poll_error(&self, error: kafka::Error) -> Error {
-        let Err(error) = Err::<!, _>(error).context(self.context);
-        error
+        Error::from_fault(self.context, &error)
     }
 
     fn is_stop_requested(&self) -> bool {

@@ -74,8 +74,7 @@ impl Handler for Processor<'_> {
             return Failure::Other(cause);
         }
 
-        let Err(error) = Err::<!, _>(error).context("reading");
-        Failure::Other(error)
+        Failure::Other(cli::Error::from_fault("reading", &error))
     }
 
     fn is_stop_requested(&self) -> bool {
