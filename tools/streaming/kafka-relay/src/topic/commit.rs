@@ -19,6 +19,14 @@ const MAX_TRANSACTION_AGE: Duration = Duration::from_secs(10);
 /// The idle time after which a batch is committed although it has fewer messages than `--commit-every`.
 const IDLE_COMMIT_DELAY: Duration = Duration::from_secs(1);
 
+/// The result of a commit that has not failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Commit {
+    Done,
+    /// The transaction was aborted, so its messages must be relayed again.
+    Discarded,
+}
+
 impl Relay<'_, '_> {
     /// Whether the time or the number of messages of `--commit-every` is reached.
     pub(super) fn has_commit_interval_ended(&self) -> bool {
@@ -46,10 +54,11 @@ impl Relay<'_, '_> {
     }
 
     /// Delivers the pending messages and then commits their offsets. A transaction does both atomically.
-    pub(super) fn commit(&mut self, consumer: &Consumer) -> Result<()> {
+    pub(super) fn commit(&mut self, consumer: &Consumer) -> Result<Commit> {
         self.commit_timer = CommitTimer::start();
         if !self.partitions.iter().any(Partition::needs_commit) {
-            return self.output.flush();
+            self.output.flush()?;
+            return Ok(Commit::Done);
         }
 
         self.rejects.flush()?;
@@ -63,15 +72,21 @@ impl Relay<'_, '_> {
             None => {
                 let is_delivered = self.output.confirm_delivery(self.job.group.is_some())?;
                 if !is_delivered {
-                    return Ok(());
+                    return Ok(Commit::Done);
                 }
                 self.commit_group_offsets(consumer, &offsets)
             }
         };
 
         match commit_result {
-            Err(kafka::Error::Rebalanced) if self.job.txn_id.is_some() => return self.abort(),
-            Err(kafka::Error::CoordinatorLost) => return self.restart_transaction(consumer),
+            Err(kafka::Error::Rebalanced) if self.job.txn_id.is_some() => {
+                self.abort()?;
+                return Ok(Commit::Discarded);
+            }
+            Err(kafka::Error::CoordinatorLost) => {
+                self.restart_transaction(consumer)?;
+                return Ok(Commit::Discarded);
+            }
             // Without a transaction the written messages stay, and the partitions' new owners read them again.
             Ok(()) | Err(kafka::Error::Rebalanced) => {}
             Err(error) => {
@@ -91,7 +106,7 @@ impl Relay<'_, '_> {
         }
 
         self.record_commit();
-        Ok(())
+        Ok(Commit::Done)
     }
 
     pub(super) fn commit_or_abort(&mut self, consumer: &Consumer) -> Result<()> {
@@ -99,7 +114,7 @@ impl Relay<'_, '_> {
         if commit_result.is_err() {
             self.try_abort();
         }
-        commit_result
+        commit_result.map(drop)
     }
 
     /// Returns the next offset of each partition that has advanced since the last commit.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use kafka::Consumer;
 
 use super::Relay;
+use super::commit::Commit;
 use super::lifecycle::Assignment;
 use super::partition::{self, Partition};
 use crate::job::Until;
@@ -98,7 +99,10 @@ impl Relay<'_, '_> {
             self.unassigned_partitions().map(|partition| partition.id.clone()).collect();
 
         // The other members may be waiting for this consumer's offsets as well.
-        self.commit(consumer)?;
+        if self.commit(consumer)? == Commit::Discarded {
+            return Ok(false);
+        }
+
         // Waiting is safe: if a member has left, the group reassigns its partitions.
         let (offsets, _) = self.start_offsets(consumer, &unassigned_ids)?;
         Ok(self.unassigned_partitions().all(|partition| {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use kafka::{Consumer, Message, TopicPartition};
 use topic_messages::consumer_loop::{self, GroupMember, Handled, Handler, Setback};
 
+use super::commit::Commit;
 use super::{Relay, open_consumer, partition};
 use crate::progress::{RelayError, Result, map_kafka_error};
 
@@ -76,7 +77,15 @@ impl Handler for Relay<'_, '_> {
     }
 
     fn is_finished_before_commit(&mut self, consumer: &Consumer) -> Result<bool> {
-        self.is_finished(consumer)
+        if !self.is_finished(consumer)? {
+            return Ok(false);
+        }
+        if self.job.txn_id.is_none() {
+            return Ok(true);
+        }
+
+        // Only a committed transaction has reached the end. After any other, the loop goes on.
+        Ok(self.commit(consumer)? == Commit::Done)
     }
 
     fn is_stop_requested(&self) -> bool {
@@ -99,7 +108,7 @@ impl Handler for Relay<'_, '_> {
     }
 
     fn on_commit_due(&mut self, consumer: &Consumer) -> Result<()> {
-        self.commit(consumer)
+        self.commit(consumer).map(drop)
     }
 }
 
