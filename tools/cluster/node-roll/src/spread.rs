@@ -1,6 +1,7 @@
 //! The subcommand `spread`: moves pods back to the nodes that have returned from an outage or a roll.
 
 use std::fs::{self, File};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -18,7 +19,7 @@ const MAX_READY_TIME: Duration = Duration::from_hours(6);
 const TIMEOUT: Duration = Duration::from_secs(50);
 
 pub(crate) fn run(out: &mut Out) -> cli::Result {
-    if is_operation_running() {
+    if is_operation_running()? {
         return Ok(Answer::Yes);
     }
 
@@ -57,10 +58,23 @@ pub(crate) fn run(out: &mut Out) -> cli::Result {
 }
 
 /// A drain counts on the replicas that it has seen.
-fn is_operation_running() -> bool {
-    let journal = fs::read(ROLL_JOURNAL).ok().and_then(|json| serde_json::from_slice::<Journal>(&json).ok());
-    journal.is_some_and(|journal| !journal.is_finished)
-        || File::open(CLUSTER_LOCK).is_ok_and(|lock| lock.try_lock_shared().is_err())
+fn is_operation_running() -> cli::Result<bool> {
+    if File::open(CLUSTER_LOCK).is_ok_and(|lock| lock.try_lock_shared().is_err()) {
+        return Ok(true);
+    }
+    has_unfinished_roll(Path::new(ROLL_JOURNAL))
+}
+
+/// A journal that cannot be read is an error, since it may be that of a running roll.
+fn has_unfinished_roll(journal_path: &Path) -> cli::Result<bool> {
+    let context = format!("reading {}", journal_path.display());
+    let json = match fs::read(journal_path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+        result => result.context(&context)?,
+    };
+
+    let journal: Journal = serde_json::from_slice(&json).invalid(&context)?;
+    Ok(!journal.is_finished)
 }
 
 /// A node has no time of its uncordoning, so the end of the last roll counts as a return of all nodes.
@@ -75,4 +89,23 @@ fn recently_returned(nodes: &[Node]) -> Vec<(&Node, SystemTime)> {
             since.elapsed().is_ok_and(|time| (MIN_READY_TIME..MAX_READY_TIME).contains(&time))
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_missing_journal_means_that_there_was_no_roll() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("journal.json");
+        assert!(!has_unfinished_roll(&path).unwrap());
+
+        let journal = include_str!("../../../../tests/fixtures/stored/node-roll/journal.json");
+        fs::write(&path, journal).unwrap();
+        assert!(has_unfinished_roll(&path).unwrap());
+
+        fs::write(&path, &journal[..journal.len() / 2]).unwrap();
+        assert!(has_unfinished_roll(&path).is_err());
+    }
 }
