@@ -8,7 +8,7 @@ use platform::Platform;
 use platform_options::PlatformArgs;
 use records::{Finding, Rule, Severity, Status};
 use serde::de::IgnoredAny;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 
 use crate::server::Server;
@@ -61,7 +61,14 @@ struct Period {
     maintenanceid: String,
     /// The object, and the reason in the next line.
     description: String,
-    active_till: String,
+    #[serde(rename = "active_till", deserialize_with = "epoch_seconds")]
+    end: SystemTime,
+}
+
+/// Zabbix sends numbers as strings.
+fn epoch_seconds<'de, D: Deserializer<'de>>(input: D) -> std::result::Result<SystemTime, D::Error> {
+    let seconds: u32 = String::deserialize(input)?.parse().map_err(serde::de::Error::custom)?;
+    Ok(UNIX_EPOCH + Duration::from_secs(seconds.into()))
 }
 
 impl Period {
@@ -69,13 +76,9 @@ impl Period {
         self.description.lines().next().unwrap_or_default()
     }
 
-    fn end(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_secs(self.active_till.parse().unwrap_or_default())
-    }
-
     fn finding(&self) -> Finding {
         let (_, reason) = self.description.split_once('\n').unwrap_or_default();
-        let end = cli::rfc3339(self.end()).to_string().replace('T', " ");
+        let end = cli::rfc3339(self.end).to_string().replace('T', " ");
         // The first 16 characters end with the minutes.
         let why = format!("its problems send no message until {end:.16} UTC: {reason}");
         Finding { why, ..RULE.finding(self.object(), Status::Warn) }
@@ -94,7 +97,7 @@ fn periods(server: &Server, platform: &Platform) -> Result<Vec<Period>> {
 /// Returns a finding for each silence that has not ended.
 pub(super) fn active(server: &Server, platform: &Platform) -> Result<Vec<Finding>> {
     let mut periods = periods(server, platform)?;
-    periods.retain(|period| period.end() > SystemTime::now());
+    periods.retain(|period| period.end > SystemTime::now());
 
     // The silence of a host consists of two periods, which give the same finding.
     let mut findings: Vec<_> = periods.iter().map(Period::finding).collect();
@@ -127,7 +130,7 @@ pub(crate) fn run(args: &SilenceArgs, out: &mut Out) -> Result {
     }
 
     let outdated =
-        earlier.iter().filter(|period| period.object() == object || period.end() < SystemTime::now());
+        earlier.iter().filter(|period| period.object() == object || period.end < SystemTime::now());
     let ids: Vec<_> = outdated.map(|period| &period.maintenanceid).collect();
     if !ids.is_empty() {
         server.api.mutate::<IgnoredAny>("maintenance.delete", &json!(ids)).context("ending a silence")?;
