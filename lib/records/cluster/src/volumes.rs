@@ -24,6 +24,9 @@ pub struct NodeReport {
     pub since: u64,
     /// The last attempt for each claim, by the claim's UID.
     pub claims: BTreeMap<String, Attempt>,
+    /// The last time at which the node found its repository gone from the store, in seconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repository_lost_at: Option<u64>,
 }
 
 impl NodeReport {

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use super::child::Abort;
 use super::random_hex;
 use super::restic::{Access, Restic};
+use super::schedule::now_s;
 use super::state::State;
 use crate::encryption::{Identities, Recipients};
 use crate::store::{self, Store};
@@ -78,6 +79,7 @@ impl Vault<'_> {
         if was_lost {
             cli::warn("the store no longer has this node's repository; a new one is created");
             state.report.claims.clear();
+            state.report.repository_lost_at = Some(now_s());
         }
 
         let repository = format!("{host}/{}", random_hex(6)?);

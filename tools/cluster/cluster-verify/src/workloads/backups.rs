@@ -22,6 +22,8 @@ pub(super) struct Reports {
     since: Option<u64>,
     /// By the claim's UID: the newest attempt, and the newest backup of any node.
     attempts: BTreeMap<String, Attempt>,
+    /// By the claim's UID: the last time at which a node that backs it up found its repository gone.
+    losses: BTreeMap<String, u64>,
 }
 
 impl Reports {
@@ -31,6 +33,11 @@ impl Reports {
         for report in texts.filter_map(NodeReport::parse) {
             reports.since = Some(reports.since.map_or(report.since, |since| since.min(report.since)));
             for (uid, attempt) in report.claims {
+                if let Some(lost_at) = report.repository_lost_at {
+                    let latest = reports.losses.entry(uid.clone()).or_default();
+                    *latest = lost_at.max(*latest);
+                }
+
                 let known = reports.attempts.entry(uid).or_insert_with(|| attempt.clone());
                 let saved_at = known.saved_at.max(attempt.saved_at);
                 if attempt.tried_at > known.tried_at {
@@ -87,6 +94,8 @@ pub(super) fn check(claim: &Metadata, reports: &Reports, max_age: Duration, cloc
     let claim_age = clock.age(&claim.creation_timestamp).unwrap_or_default();
     let waiting_time = reports.since.map_or(claim_age, |since| age_of(since).min(claim_age));
     let is_missed = age.unwrap_or(waiting_time) > max_age;
+    // New backups hide the loss, so it stays an alarm for as long as a missed backup would be tolerated.
+    let has_lost_backups = reports.losses.get(&claim.uid).is_some_and(|&lost_at| age_of(lost_at) <= max_age);
 
     let check = VOLUME_BACKUP.check;
     let note = |why| Finding { severity: Severity::Info, ..warning(check, &target, why) };
@@ -95,6 +104,12 @@ pub(super) fn check(claim: &Metadata, reports: &Reports, max_age: Duration, cloc
             failure(check, &target, format!("its backup fails: {reason}"))
         }
         _ if is_missed => failure(check, &target, "it has missed its backups"),
+        _ if has_lost_backups => {
+            let mut finding =
+                failure(check, &target, "the store has lost the repository with its earlier backups");
+            finding.fix("find out who has deleted it; the node has started a new one");
+            finding
+        }
         Some((Outcome::Failed(reason), _)) => {
             note(format!("its backup has failed, and is tried again: {reason}"))
         }
@@ -158,6 +173,21 @@ mod tests {
         assert_eq!(verdict(1, &[Value::Null]), (Status::Warn, Severity::Info));
         assert_eq!(verdict(49, &[Value::Null]).0, Status::Fail);
         assert_eq!(verdict(1, &[]).0, Status::Fail);
+    }
+
+    #[test]
+    fn a_lost_repository_is_a_failure_for_two_dates_in_spite_of_new_backups() {
+        let claim = from_value(json!({"uid": "uid", "creationTimestamp": "1970-01-01T00:00:00Z"})).unwrap();
+        let clock = Clock(SystemTime::UNIX_EPOCH + Duration::from_secs(NOW));
+
+        for (hours_ago, expected) in [(1, Status::Fail), (47, Status::Fail), (49, Status::Pass)] {
+            let claims = json!({"uid": attempt(1, &json!("saved"), 1)});
+            let report = json!({"since": 0, "claims": claims, "repository_lost_at": NOW - hours_ago * HOUR});
+            let node = json!({"metadata": {"annotations": {"bareplane/volume-backups": report.to_string()}}});
+            let reports = Reports::new(&[from_value(node).unwrap()]);
+
+            assert_eq!(check(&claim, &reports, Duration::from_hours(48), clock).status, expected);
+        }
     }
 
     #[test]
