@@ -21,7 +21,7 @@ use ssh::remote::Sudo;
 
 use crate::hosts::Hosts;
 use crate::options::Options;
-use crate::system::{Stream, forward_lines};
+use crate::pipe::{Stream, forward_lines};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
@@ -156,17 +156,19 @@ struct Login {
 impl Login {
     fn new(host: &HostEntry, LockRequest { options, control_path, .. }: &LockRequest) -> cli::Result<Self> {
         let invalid = |reason: &str| Error::invalid("reading the password for sudo", reason);
-        let secret = host.ssh.sudo_password.as_deref().map(str::parse::<fault::SecretRef>).transpose();
-        let password =
-            secret.map_err(|reason| invalid(&reason))?.as_ref().map(cli::read_secret).transpose()?;
+        let mut password = None;
+        if let Some(text) = &host.ssh.sudo_password {
+            let reference = text.parse::<fault::SecretRef>().map_err(|reason| invalid(&reason))?;
+            password = Some(cli::read_secret(&reference)?);
+        }
         let sudo = Sudo::new(host, options.become_root, password).map_err(invalid)?;
+
         let sharing = vec![format!("ControlPath={control_path}/%C"), "ControlMaster=no".to_owned()];
         let mut ssh_args = client::batch_args(CONNECT_TIMEOUT, options.accept_new, sharing);
         ssh_args.extend(client::destination_args(host, options.ssh_config.as_deref().map(Path::new)));
 
-        ssh_args.push(
-            sudo.command(&format!("bash -c {}", values::quoting::shell_word(include_str!("lock.sh")))).into(),
-        );
+        let script = values::quoting::shell_word(include_str!("lock.sh"));
+        ssh_args.push(sudo.command(&format!("bash -c {script}")).into());
         Ok(Self { ssh_args, sudo })
     }
 
@@ -213,9 +215,11 @@ impl Session {
 
     /// Returns when the session has ended.
     fn send_heartbeats(mut self) {
-        while self.write(b"\n").is_some()
-            && self.lines.recv_timeout(HEARTBEAT_INTERVAL) != Err(RecvTimeoutError::Disconnected)
-        {}
+        while self.write(b"\n").is_some() {
+            if self.lines.recv_timeout(HEARTBEAT_INTERVAL) == Err(RecvTimeoutError::Disconnected) {
+                return;
+            }
+        }
     }
 }
 

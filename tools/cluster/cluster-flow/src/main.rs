@@ -82,36 +82,34 @@
 //!
 //! That of the flow; 128 and the signal's number if it was interrupted.
 
-// Each module of `flows` lists its parts, and `part` runs such a list. A `Run` has the `document`, the `hosts` and the
-// `findings`. Parts start commands through `remote`, `roll` and `local`. All of them end in a `System`, which the tests
-// replace with a simulation.
+// Each module of `flows` lists its parts, and `part` runs such a list. A `run` has the `document`, the `hosts` and the
+// `findings`, and starts the parts' commands, such as a `remote` one. All of them end in a `system`, which the tests
+// replace with a simulation. Only `flows` and `part` know the run; the other modules are what it is made of.
 mod document;
 mod findings;
 mod flows;
-mod history;
 mod hosts;
-mod identity;
-mod local;
 mod lock;
-mod login;
+mod manual;
 mod options;
+mod outcome;
 mod part;
+mod pipe;
 mod remote;
 mod reply;
 mod report;
-mod roll;
 mod run;
 mod system;
 #[cfg(test)]
 mod tests;
 mod text;
-mod verification;
+mod work_dir;
 
 use std::process::ExitCode;
 use std::rc::Rc;
 
 use clap::{Parser, ValueEnum};
-use cli::{Answer, Out};
+use cli::{Answer, Error, Out, Tool};
 
 use crate::flows::FlowName;
 use crate::system::Machine;
@@ -125,14 +123,37 @@ struct Args {
     words: Vec<String>,
 }
 
+#[derive(Parser)]
+struct NoArgs {}
+
 fn main() -> ExitCode {
     let mut tool = cli::tool!();
+
+    // A wrapper that is asked for its help starts this program under its own name.
+    if let Some((flow, name)) = flow_in_argument(0) {
+        let (command, source) = flow.manual(name);
+        let tool = Tool { name, source, ..tool };
+        return cli::main_with(
+            &tool,
+            |_, _| Ok(command),
+            |_: &NoArgs, _| {
+                Err(Error::invalid("", format!("run `cluster-flow {name} -- ARG…`, or the script {name}")))
+            },
+        );
+    }
+
     // Messages carry the flow's name.
-    let first = std::env::args_os().nth(1).unwrap_or_default().to_string_lossy().into_owned();
-    if FlowName::from_str(&first, false).is_ok() {
-        tool.name = first.leak();
+    if let Some((_, name)) = flow_in_argument(1) {
+        tool.name = name;
     }
     cli::main(&tool, run)
+}
+
+/// Returns the flow that this word of the command line names, and that name.
+fn flow_in_argument(position: usize) -> Option<(FlowName, &'static str)> {
+    let word = std::env::args_os().nth(position)?.into_string().ok()?;
+    let flow = FlowName::from_str(&word, false).ok()?;
+    Some((flow, word.leak()))
 }
 
 fn run(args: &Args, _: &mut Out) -> cli::Result {

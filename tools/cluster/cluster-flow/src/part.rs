@@ -3,7 +3,8 @@
 use platform::Role;
 
 use crate::hosts::Hosts;
-use crate::run::{Outcome, Run};
+use crate::outcome::Outcome;
+use crate::run::Run;
 
 /// One job of a flow. `F` holds the flow's options, and the facts that its parts share.
 pub(crate) trait Part<F> {
@@ -21,6 +22,17 @@ pub(crate) trait Part<F> {
     /// Returns the commands that cluster-up looks for before any change.
     fn commands(&self, _: &Run) -> Commands {
         Commands::default()
+    }
+
+    /// Returns the prefixes of the document's keys that this part applies. A change of a key is complete when all parts
+    /// with a matching prefix have run; if no part has one, when all parts have.
+    fn keys(&self) -> &'static [&'static str] {
+        &[]
+    }
+
+    /// Returns the settings and programs that it sets up under another name than its own, for the hint of `--part`.
+    fn subjects(&self) -> &'static [&'static str] {
+        &[]
     }
 
     fn hosts(&self, run: &Run, flow: &F) -> Hosts;
@@ -87,7 +99,9 @@ impl Commands {
     }
 
     pub(crate) fn locally_if(mut self, is_needed: bool, names: &[&'static str]) -> Self {
-        self.local.extend(names.iter().filter(|_| is_needed));
+        if is_needed {
+            self.local.extend(names);
+        }
         self
     }
 
@@ -106,14 +120,27 @@ impl Commands {
     }
 }
 
+type Work<'a, F> = Box<dyn FnOnce(&mut Run, &mut F) -> Outcome + 'a>;
+
 /// A part that has its preflight's result, and can be planned or applied.
-type ReadyPart<'a, F> = Box<dyn FnOnce(&mut Run, &mut F) -> Outcome + 'a>;
+pub(crate) struct ReadyPart<'a, F> {
+    pub(crate) name: &'a str,
+    work: Work<'a, F>,
+}
+
+impl<F> ReadyPart<'_, F> {
+    pub(crate) fn run(self, run: &mut Run, flow: &mut F) -> Outcome {
+        (self.work)(run, flow)
+    }
+}
 
 /// A [`Part`] without the type of its result, so that different parts fit into one list.
 pub(crate) trait ListedPart<F> {
     fn title(&self) -> &str;
     fn takes_part(&self, run: &Run) -> bool;
     fn required_commands(&self, run: &Run) -> Commands;
+    fn applies_key(&self, key: &str) -> bool;
+    fn other_names(&self) -> &'static [&'static str];
     fn prepare(&self, run: &mut Run, flow: &mut F) -> Outcome<ReadyPart<'_, F>>;
 }
 
@@ -130,10 +157,19 @@ impl<F, P: Part<F, Checked: 'static>> ListedPart<F> for P {
         self.commands(run)
     }
 
+    fn applies_key(&self, key: &str) -> bool {
+        self.keys().iter().any(|prefix| key.starts_with(prefix))
+    }
+
+    fn other_names(&self) -> &'static [&'static str] {
+        self.subjects()
+    }
+
     fn prepare(&self, run: &mut Run, flow: &mut F) -> Outcome<ReadyPart<'_, F>> {
         let hosts = self.hosts(run, flow);
         let checked = self.preflight(run, flow, &hosts)?;
-        Ok(Box::new(move |run, flow| {
+
+        let work: Work<'_, F> = Box::new(move |run, flow| {
             // An earlier part may have left a worker out.
             let hosts = run.available(&hosts);
             if !self.name().is_empty() {
@@ -144,7 +180,8 @@ impl<F, P: Part<F, Checked: 'static>> ListedPart<F> for P {
             } else {
                 self.apply(run, flow, &hosts, checked)
             }
-        }))
+        });
+        Ok(ReadyPart { name: self.name(), work })
     }
 }
 
@@ -163,28 +200,34 @@ impl Run {
 
     /// Runs the preflights of all parts. Unless a finding forbids it, then plans or applies the parts in order.
     pub(crate) fn run_parts<F>(&mut self, flow: &mut F, parts: &Parts<F>) -> Outcome {
-        self.run_parts_and(flow, parts, |_, _, _| Ok(()))
+        let ready_parts = self.prepare_parts(flow, parts)?;
+        self.end_preflights(parts)?;
+        for part in ready_parts {
+            part.run(self, flow)?;
+        }
+        Ok(())
     }
 
-    /// As [`Self::run_parts`], and calls `after_part` with the name of each part that has finished.
-    pub(crate) fn run_parts_and<F>(
+    /// Runs the preflights of the parts that have work in this run.
+    pub(crate) fn prepare_parts<'a, F>(
         &mut self,
         flow: &mut F,
-        parts: &Parts<F>,
-        after_part: fn(&mut Self, &mut F, &str) -> Outcome,
-    ) -> Outcome {
+        parts: &Parts<'a, F>,
+    ) -> Outcome<Vec<ReadyPart<'a, F>>> {
         let mut ready_parts = Vec::new();
-        for part in parts {
+        for &part in parts {
             if part.takes_part(self) {
-                ready_parts.push((part.title(), part.prepare(self, flow)?));
+                ready_parts.push(part.prepare(self, flow)?);
             }
         }
+        Ok(ready_parts)
+    }
 
+    /// Ends the run if a finding forbids it. Otherwise an apply may change the hosts from here on.
+    pub(crate) fn end_preflights<F>(&mut self, parts: &Parts<F>) -> Outcome {
         self.finish_preflight()?;
         self.is_applying = !self.is_plan();
         self.report.set_remaining_steps(self.count_steps(parts));
-        ready_parts
-            .into_iter()
-            .try_for_each(|(name, part)| part(self, flow).and_then(|()| after_part(self, flow, name)))
+        Ok(())
     }
 }

@@ -50,7 +50,10 @@ pub(crate) struct Outline {
 
 impl Outline {
     pub(crate) fn parse(line: &str) -> Self {
-        line.starts_with('{').then(|| serde_json::from_str(line).ok()).flatten().unwrap_or_default()
+        if !line.starts_with('{') {
+            return Self::default();
+        }
+        serde_json::from_str(line).unwrap_or_default()
     }
 
     pub(crate) fn is_failed_step(&self) -> bool {
@@ -70,6 +73,10 @@ pub(crate) struct Hosted<T> {
 pub(crate) type HostFinding = Hosted<Finding>;
 
 impl<T: Serialize> Hosted<T> {
+    pub(crate) fn on(host: &str, inner: T) -> Self {
+        Self { host: Some(host.to_owned()), inner }
+    }
+
     pub(crate) fn host(&self) -> &str {
         self.host.as_deref().unwrap_or_default()
     }
@@ -77,7 +84,9 @@ impl<T: Serialize> Hosted<T> {
     /// Returns the record as JSON, with `record` first and `host` second.
     pub(crate) fn to_line(&self) -> String {
         let mut value = serde_json::to_value(&self.inner).unwrap_or_default();
-        if let (Some(fields), Some(host)) = (value.as_object_mut(), &self.host) {
+        if let Some(host) = &self.host
+            && let Some(fields) = value.as_object_mut()
+        {
             fields.shift_insert(fields.len().min(1), "host".into(), host.as_str().into());
         }
         value.to_string()
@@ -119,13 +128,18 @@ impl HostResult {
 
     /// Returns the command's standard output, or a message that says why it failed.
     pub(crate) fn into_output(self) -> Result<String, String> {
-        if self.error.is_none() && self.is_truncated {
-            return Err(format!("{}: the command's output is cut off", self.host));
-        } else if self.error.is_none() {
+        if self.error.is_none() {
+            if self.is_truncated {
+                return Err(format!("{}: the command's output is cut off", self.host));
+            }
             return Ok(self.stdout.unwrap_or_default());
         }
-        let messages = self.stderr.clone().filter(|text| !text.trim().is_empty());
-        Err(format!("{}: {}", self.host, messages.unwrap_or_else(|| self.failure_reason()).trim_end()))
+
+        let reason = match &self.stderr {
+            Some(messages) if !messages.trim().is_empty() => messages.clone(),
+            _ => self.failure_reason(),
+        };
+        Err(format!("{}: {}", self.host, reason.trim_end()))
     }
 
     pub(crate) fn error_name(&self) -> String {

@@ -7,8 +7,9 @@ use cli::{Error, Format};
 use serde::Serialize;
 
 use crate::options::Options;
+use crate::pipe::Stream;
 use crate::reply::{Hosted, Outline};
-use crate::system::{Stream, System, Terminal};
+use crate::system::{System, Terminal};
 use crate::text::{Renderer, plural};
 
 pub(crate) type Lines = Vec<(Stream, String)>;

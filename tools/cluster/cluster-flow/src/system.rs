@@ -2,13 +2,12 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::rc::Rc;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::thread;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Format, Out};
@@ -19,15 +18,11 @@ use process::StopSignal;
 use rustix::termios::tcgetwinsize;
 
 use crate::lock::{ClusterLock, LockRequest};
-use crate::run::{Outcome, Stop};
+use crate::outcome::{Outcome, Stop};
+use crate::pipe::{Stream, forward_lines};
+use crate::reply::Reply;
 
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stream {
-    Stdout,
-    Stderr,
-}
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Terminal {
@@ -42,6 +37,27 @@ pub(crate) struct Terminal {
 pub(crate) trait Process {
     /// Passes on each line of its output, and returns its status.
     fn wait(&mut self, on_line: &mut dyn FnMut(Stream, &str)) -> Outcome<u8>;
+}
+
+/// A command whose reply is still to be read. The default one had nothing to do.
+#[derive(Default)]
+pub(crate) struct Started(Option<Box<dyn Process>>);
+
+impl Started {
+    pub(crate) fn new(process: Box<dyn Process>) -> Self {
+        Self(Some(process))
+    }
+
+    pub(crate) fn wait(self) -> Outcome<Reply> {
+        let Some(mut process) = self.0 else { return Ok(Reply::default()) };
+        let mut text = String::new();
+        let mut messages = String::new();
+        let status = process.wait(&mut |stream, line| {
+            let output = if stream == Stream::Stdout { &mut text } else { &mut messages };
+            output.extend([line, "\n"]);
+        })?;
+        Ok(Reply { text, messages, status })
+    }
 }
 
 pub(crate) trait System {
@@ -81,13 +97,18 @@ impl Machine {
     }
 
     pub(crate) fn check_output(&self) -> cli::Result<()> {
-        self.output_error.take().map_or(Ok(()), Err)
+        match self.output_error.take() {
+            Some(error) => Err(error),
+            None => Ok(()),
+        }
     }
 }
 
 fn check_signal(stop: Option<&StopSignal>) -> Outcome {
-    let signal = stop.and_then(StopSignal::signal);
-    signal.map_or(Ok(()), |number| Err(Stop::Signal(u8::try_from(number).unwrap_or_default())))
+    match stop.and_then(StopSignal::signal) {
+        Some(number) => Err(Stop::Signal(u8::try_from(number).unwrap_or_default())),
+        None => Ok(()),
+    }
 }
 
 struct ChildProcess {
@@ -128,14 +149,18 @@ impl System for Machine {
     /// The program stays in this process group, so that a kill of the job ends it too.
     fn start(&self, words: &[String], stdin: Option<&str>) -> Outcome<Box<dyn Process>> {
         let stop = if self.is_cleaning_up.get() { None } else { Some(Rc::clone(&self.stop)) };
-        if let Some((lock, stop)) = self.lock.get().zip(stop.as_deref()) {
+        if let Some(lock) = self.lock.get()
+            && let Some(stop) = &stop
+        {
             lock.confirm(stop)?;
         }
-
         check_signal(stop.as_deref())?;
+
         let context = format!("running {}", words[0]);
-        let stdin =
-            stdin.map(File::open).transpose().context(&context)?.map_or_else(Stdio::null, Stdio::from);
+        let stdin = match stdin {
+            Some(path) => File::open(path).context(&context)?.into(),
+            None => Stdio::null(),
+        };
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).stdin(stdin).stdout(Stdio::piped()).stderr(Stdio::piped());
 
@@ -154,7 +179,8 @@ impl System for Machine {
     }
 
     fn lock(&self, request: &LockRequest) -> Outcome<bool> {
-        Ok(ClusterLock::acquire(request)?.is_some_and(|lock| self.lock.set(lock).is_ok()))
+        let Some(lock) = ClusterLock::acquire(request)? else { return Ok(false) };
+        Ok(self.lock.set(lock).is_ok())
     }
 
     fn begin_cleanup(&self) {
@@ -196,16 +222,4 @@ impl System for Machine {
             self.output_error.borrow_mut().get_or_insert(error);
         }
     }
-}
-
-/// Sends each line of a pipe, from a new thread.
-pub(crate) fn forward_lines(
-    pipe: Option<impl Read + Send + 'static>,
-    stream: Stream,
-    sender: Sender<(Stream, String)>,
-) {
-    thread::spawn(move || {
-        let mut lines = BufReader::new(pipe?).split(b'\n').map_while(Result::ok);
-        lines.try_for_each(|line| sender.send((stream, String::from_utf8_lossy(&line).into_owned())).ok())
-    });
 }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use cluster_records::volumes::{Content, Placement, VolumeBackup, VolumeRestore};
-use cluster_records::{Access, ChangeSummary, RollHost};
+use cluster_records::{Access, ChangeSummary, EtcdBackup, RollHost};
 use records::NextStep;
 use serde::Deserialize;
 use serde_json::Value;
@@ -15,6 +15,7 @@ const DEFAULT_WIDTH: usize = 80;
 const MIN_WIDTH: usize = 40;
 const HOST_COLUMN: usize = 48;
 const MAX_LISTED_HOSTS: usize = 20;
+const MAX_NAMED_HOSTS: usize = 5;
 const MAX_DIFF_BYTES: usize = 400;
 const MAX_DIFF_LINES: usize = 4;
 
@@ -83,12 +84,17 @@ fn join(parts: &[&Option<String>]) -> String {
 /// Lists as many hosts as fit into `room` columns.
 fn list_hosts(hosts: &BTreeSet<String>, room: usize) -> String {
     let names: Vec<_> = hosts.iter().map(String::as_str).collect();
-    let mut lists = (1..=names.len().min(MAX_LISTED_HOSTS)).rev().map(|shown| match names.len() - shown {
-        0 => names.join(" "),
-        more => format!("{} and {more} more", names[..shown].join(" ")),
-    });
-    let fallback = || if names.len() == 1 { names.join("") } else { plural(names.len(), "host") };
-    printable(&lists.find(|list| length(list) <= room).unwrap_or_else(fallback))
+    for shown in (1..=names.len().min(MAX_LISTED_HOSTS)).rev() {
+        let list = match names.len() - shown {
+            0 => names.join(" "),
+            more => format!("{} and {more} more", names[..shown].join(" ")),
+        };
+        if length(&list) <= room {
+            return printable(&list);
+        }
+    }
+
+    if let [name] = names[..] { printable(name) } else { plural(names.len(), "host") }
 }
 
 /// Returns the changed lines of a short diff. A long one is left to the records.
@@ -100,6 +106,35 @@ fn short_diff(diff: &str) -> Option<String> {
         return None;
     }
     Some(lines.join("\n"))
+}
+
+/// Whether a fix only says to apply another command, which the flow runs itself.
+fn recommends_own_step(fix: &str) -> bool {
+    let command = fix.trim_end_matches(" continues").strip_circumfix('`', " apply`");
+    command.is_some_and(|command| !command.contains(' '))
+}
+
+fn describe_step(step: StepRecord) -> String {
+    let mut outcome = if step.ok { "done" } else { "FAILED" }.to_owned();
+    if step.elapsed_ms >= 1000 {
+        outcome += &format!(" in {} s", (step.elapsed_ms + 500) / 1000);
+    }
+    join(&[&step.host, &Some(step.step), &Some(outcome), &step.error])
+}
+
+/// Describes a record of an unknown kind: its host and kind, and then `NAME=VALUE` for each field.
+fn describe_fields(mut fields: serde_json::Map<String, Value>) -> String {
+    let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    fields.retain(|_, value| !value.is_null());
+
+    let mut words = Vec::new();
+    for name in ["host", "record"] {
+        if let Some(value) = fields.shift_remove(name) {
+            words.push(plain(&value));
+        }
+    }
+    words.extend(fields.iter().map(|(name, value)| format!("{name}={}", plain(value))));
+    words.join(" ")
 }
 
 fn describe_backup(backup: &VolumeBackup) -> String {
@@ -157,7 +192,9 @@ impl Renderer {
     /// Returns the lines that are due after this line of the flow.
     pub(crate) fn push(&mut self, line: &str) -> Vec<String> {
         let kind = Outline::parse(line).record;
-        if let ("change" | "finding", Ok(entry)) = (kind.as_str(), serde_json::from_str(line)) {
+        if (kind == "change" || kind == "finding")
+            && let Ok(entry) = serde_json::from_str(line)
+        {
             self.add(entry);
             return Vec::new();
         }
@@ -235,15 +272,10 @@ impl Renderer {
         let mut lines =
             self.wrap("  ", 6, &format!("{status} {} ({}): {text}", entry.check, list_hosts(hosts, 40)));
 
-        // The flow runs these commands itself.
-        let is_own_step = |fix: &str| {
-            let command = fix.trim_end_matches(" continues").strip_circumfix('`', " apply`");
-            command.is_some_and(|command| !command.contains(' '))
-        };
-        let fix = entry
-            .fix
-            .clone()
-            .map(|fix| if is_own_step(&fix) { format!("run `{} apply`", self.tool) } else { fix });
+        let mut fix = entry.fix.clone();
+        if fix.as_deref().is_some_and(recommends_own_step) {
+            fix = Some(format!("run `{} apply`", self.tool));
+        }
 
         for (label, value) in [("found:", &entry.current), ("want:", &entry.want), ("fix:", &fix)] {
             for value in value.iter().filter(|value| !value.is_empty()) {
@@ -264,12 +296,12 @@ impl Renderer {
         Ok(match kind {
             "step" => {
                 let step: StepRecord = serde_json::from_str(line)?;
-                *if step.ok { &mut self.steps } else { &mut self.others } += 1;
-                let mut outcome = if step.ok { "done" } else { "FAILED" }.to_owned();
-                if step.elapsed_ms >= 1000 {
-                    outcome += &format!(" in {} s", (step.elapsed_ms + 500) / 1000);
+                if step.ok {
+                    self.steps += 1;
+                } else {
+                    self.others += 1;
                 }
-                join(&[&step.host, &Some(step.step), &Some(outcome), &step.error])
+                describe_step(step)
             }
             "roll-host" => {
                 let turn: RollHost = serde_json::from_str(line)?;
@@ -285,13 +317,10 @@ impl Renderer {
                 describe_access(&serde_json::from_str(line)?)
             }
             "etcd-backup" => {
-                let backup: Value = serde_json::from_str(line)?;
+                let backup: EtcdBackup = serde_json::from_str(line)?;
                 self.others += 1;
-                let mebibytes = backup["size_bytes"].as_u64().unwrap_or_default().div_ceil(1 << 20);
-                format!(
-                    "saved a backup of {mebibytes} MiB as {}",
-                    backup["path"].as_str().unwrap_or_default()
-                )
+                let mebibytes = backup.size_bytes.unwrap_or_default().div_ceil(1 << 20);
+                format!("saved a backup of {mebibytes} MiB as {}", backup.path)
             }
             "volume-backup" => {
                 let backup: VolumeBackup = serde_json::from_str(line)?;
@@ -315,17 +344,9 @@ impl Renderer {
                 format!("{}: {}", result.host, messages.unwrap_or_else(|| result.failure_reason()))
             }
             _ => {
-                let mut fields: serde_json::Map<String, Value> = serde_json::from_str(line)?;
+                let fields = serde_json::from_str(line)?;
                 self.others += 1;
-                let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                fields.retain(|_, value| !value.is_null());
-                let mut words: Vec<_> = ["host", "record"]
-                    .iter()
-                    .filter_map(|name| fields.shift_remove(*name))
-                    .map(|value| plain(&value))
-                    .collect();
-                words.extend(fields.iter().map(|(name, value)| format!("{name}={}", plain(value))));
-                words.join(" ")
+                describe_fields(fields)
             }
         })
     }
@@ -362,5 +383,15 @@ impl Renderer {
             totals.push(plural(self.findings, "finding"));
         }
         Some(if totals.is_empty() { outcome.into() } else { format!("{outcome}: {}", totals.join(", ")) })
+    }
+}
+
+/// Joins the names of hosts, and only counts those after the first few.
+pub(crate) fn abridge(names: &[&str]) -> String {
+    match names.split_at_checked(MAX_NAMED_HOSTS) {
+        Some((named, others)) if others.len() > 1 => {
+            format!("{} and {} more", named.join(", "), others.len())
+        }
+        _ => names.join(", "),
     }
 }

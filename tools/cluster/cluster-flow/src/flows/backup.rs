@@ -1,4 +1,30 @@
-//! cluster-backup: saves a backup on one control plane, and fetches it.
+//! Backs up a cluster now, and fetches the backup: one file with the etcd snapshot,
+//! the PKI and the encryption keys.
+//!
+//! # Backups
+//!
+//! It runs `etcd-check backup` on the first control plane on which that works, so
+//! one may be down. The file gets its name when it has arrived and is verified; no
+//! copy stays on the host. etcd-check(1) describes it; cluster-restore(1) restores
+//! it. Only you can read it. Keep it so: it gives full access to the cluster.
+//!
+//! The timer of cluster-up(1) keeps its backups on the control planes, and they are
+//! lost with them. To keep two weeks of backups elsewhere, run this daily:
+//!
+//! ```text
+//! cluster-backup --out /srv/backups platform.yaml &&
+//!   etcd-check prune apply /srv/backups --keep 14
+//! ```
+//!
+//! # Output
+//!
+//! Prints an etcd-backup record.
+//!
+//! # Exit status
+//!
+//! 0 saved and verified; 1 a plan, a machine is not its entry's, or etcd has no
+//! quorum or is corrupt; 2 the document or an option is invalid; 3 no control plane
+//! is reachable, or a disk is full.
 
 use std::fs::{self, File, Permissions};
 use std::io;
@@ -10,16 +36,25 @@ use cluster_records::EtcdBackup;
 use serde::Deserialize;
 
 use crate::hosts::Hosts;
-use crate::local::{check_writable, private_dir};
+use crate::manual::Manual;
+use crate::outcome::{Outcome, Stop};
 use crate::part::Part;
+use crate::pipe::Stream;
 use crate::remote::{Arg, Negative, Remote};
 use crate::reply::Hosted;
-use crate::run::{Outcome, Run, Stop};
-use crate::system::Stream;
+use crate::run::Run;
+use crate::work_dir::{check_writable, private_dir};
+
+pub(super) const MANUAL: Manual = Manual {
+    source: include_str!("backup.rs"),
+    plan: "only prints the path that would be written",
+    shared_options: &[("select", "Use only these control planes, as in inventory(1)")],
+};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
-    #[arg(long, default_value = ".")]
+    /// The file to write, or a directory for it
+    #[arg(long, default_value = ".", value_name = "PATH")]
     out: String,
 }
 

@@ -1,4 +1,27 @@
-//! cluster-bundle: collects diagnostics of all hosts into one archive.
+//! Collects a support bundle from the hosts of a cluster. It needs only ssh, so it
+//! works while the API is down. It installs nothing.
+//!
+//! # Contents
+//!
+//! The bundle has the document, and for each host: system and network state; the
+//! kernel log; journals and configuration of the kubelet, containerd, haproxy and
+//! keepalived; static pod manifests; the logs on disk of the pods in kube-system
+//! and Calico's namespaces; and the records of cert-expiry, etcd-check,
+//! cluster-verify, lb-stats and vip-status. If the API answers, it lists nodes,
+//! pods and events. Each log is cut to its last 4 MiB. HOST/incomplete.txt names
+//! what could not be collected.
+//!
+//! Keys, kubeconfigs, Secrets and etcd's data are never included. Before other text
+//! leaves the host, it loses private keys, tokens, passwords in URLs, the values of
+//! settings named like a password, token or secret, and lines with one of the
+//! host's own keys. A secret in another form is not recognised. Names and addresses
+//! stay.
+//!
+//! # Exit status
+//!
+//! 0 collected from every host; 1 a plan, the bundle lacks hosts, or a command
+//! timed out; 2 the document or an option is invalid; 3 no host is reachable, or
+//! the bundle cannot be written.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,20 +32,30 @@ use records::Status;
 use serde_json::Value;
 
 use crate::hosts::Hosts;
-use crate::local::check_writable;
+use crate::manual::Manual;
 use crate::options::parse_minutes;
+use crate::outcome::{Outcome, Stop};
 use crate::part::Part;
 use crate::remote::{Arg, Remote};
 use crate::reply::{HostFinding, HostResult};
-use crate::run::{Outcome, Run, Stop};
+use crate::run::Run;
+use crate::work_dir::check_writable;
 
 const SCRIPT: &str = include_str!("collect-diagnostics.sh");
 
+pub(super) const MANUAL: Manual = Manual {
+    source: include_str!("bundle.rs"),
+    plan: "only prints the path that would be written",
+    shared_options: &[("select", "Collect only from these hosts, as in inventory(1)")],
+};
+
 #[derive(clap::Args)]
 pub(super) struct Args {
-    #[arg(long)]
+    /// Where to write the bundle, a .tar.gz with mode 0600
+    #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    #[arg(long = "since", default_value = "24h", value_parser = parse_minutes)]
+    /// How far back to read journals, in m, h or d
+    #[arg(long = "since", default_value = "24h", value_parser = parse_minutes, value_name = "TIME")]
     minutes: u64,
 }
 
@@ -81,7 +114,8 @@ impl Part<Args> for Collect {
         if run.try_local(&["tar", "-czf", &archive, "-C", &run.work.path("bundle"), &name])?.status != 0 {
             return Err(Stop::Status(3));
         }
-        run.save_file(None, &name, &args.out, Some(&fs::read(archive).unavailable("reading the bundle")?))
+        let content = fs::read(archive).unavailable("reading the bundle")?;
+        run.save_file(None, &name, &args.out, Some(&content))
     }
 }
 
@@ -127,11 +161,14 @@ fn collect(run: &mut Run, args: &Args, hosts: &Hosts) -> Outcome<Vec<HostResult>
 
     let reply = run.fan_out(hosts, &command)?;
     run.report.messages(&reply.messages);
-    match reply.results()? {
-        _ if reply.status == 2 => Err(Stop::Status(2)),
-        results if results.len() < hosts.len() => run.refuse(3, "ssh-fan has not reported on every host"),
-        results => Ok(results),
+    let results = reply.results()?;
+    if reply.status == 2 {
+        return Err(Stop::Status(2));
     }
+    if results.len() < hosts.len() {
+        return run.refuse(3, "ssh-fan has not reported on every host");
+    }
+    Ok(results)
 }
 
 fn absence(run: &Run, result: &HostResult) -> HostFinding {

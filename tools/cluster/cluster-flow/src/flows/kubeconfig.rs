@@ -1,4 +1,26 @@
-//! cluster-kubeconfig: issues a short-lived kubeconfig for a person, and lists and withdraws access.
+//! Issues a short-lived kubeconfig for a person. A control plane signs the client
+//! certificate, and checks that the API server accepts it.
+//!
+//! # Usage
+//!
+//! ```text
+//! cluster-kubeconfig [plan|apply] --user NAME --out FILE [OPTION…] PLATFORM
+//! cluster-kubeconfig [plan|apply] --list|--withdraw NAME [OPTION…] PLATFORM
+//! ```
+//!
+//! # Access
+//!
+//! Kubernetes cannot revoke a certificate, so names that start with `system:` or
+//! `kubeadm:` are refused. Bindings stay until they are withdrawn, and add up, so
+//! --role is refused for a user who has another. Each run issues a new certificate,
+//! and records its user, groups and end in a `ConfigMap` of kube-system.
+//!
+//! # Exit status
+//!
+//! 0 issued and accepted, listed or withdrawn; 1 a plan, a machine is not its
+//! entry's, the API server rejects the certificate, or the user has another role,
+//! or none to withdraw; 2 an option, the document, the role or the namespace is
+//! invalid; 3 no control plane answers.
 
 use std::fs;
 use std::path::PathBuf;
@@ -6,25 +28,37 @@ use std::path::PathBuf;
 use cli::Error;
 
 use crate::hosts::Hosts;
-use crate::local::check_writable;
+use crate::manual::Manual;
 use crate::options::{MINUTES_PER_DAY, parse_minutes};
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::{Arg, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
+use crate::work_dir::check_writable;
 
 const MAX_VALIDITY_DAYS: u64 = 30;
 
 const ISSUING_OPTIONS: [&str; 7] = ["user", "out", "group", "minutes", "role", "namespace", "force"];
 
+pub(super) const MANUAL: Manual = Manual {
+    source: include_str!("kubeconfig.rs"),
+    plan: "prints what would change",
+    shared_options: &[("accept", "With `roles.NAME`, add the role although the user NAME has another")],
+};
+
 #[derive(clap::Args)]
 pub(super) struct Args {
+    /// Print the roles of all users and groups instead
     #[arg(long, conflicts_with_all = ISSUING_OPTIONS)]
     list: bool,
-    #[arg(long, conflicts_with_all = ISSUING_OPTIONS, conflicts_with = "list")]
+    /// Delete the bindings that this command has made for NAME
+    #[arg(long, conflicts_with_all = ISSUING_OPTIONS, conflicts_with = "list", value_name = "NAME")]
     withdraw: Option<String>,
-    #[arg(long, required_unless_present_any = ["list", "withdraw"])]
+    /// The user name that RBAC and the audit log see
+    #[arg(long, required_unless_present_any = ["list", "withdraw"], value_name = "NAME")]
     user: Option<String>,
-    #[arg(long, required_unless_present_any = ["list", "withdraw"])]
+    /// Where to write the kubeconfig, with mode 0600
+    #[arg(long, required_unless_present_any = ["list", "withdraw"], value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
     terms: Terms,
@@ -39,14 +73,19 @@ struct Request {
 
 #[derive(clap::Args)]
 struct Terms {
-    #[arg(long)]
+    /// A group of the user; may be repeated
+    #[arg(long, value_name = "NAME")]
     group: Vec<String>,
-    #[arg(long = "valid-for", default_value = "8h", value_parser = parse_minutes)]
+    /// How long it is valid, in m, h or d, such as 90m; at most 30d
+    #[arg(long = "valid-for", default_value = "8h", value_parser = parse_minutes, value_name = "TIME")]
     minutes: u64,
-    #[arg(long)]
+    /// Also bind the user to this `ClusterRole`, such as view
+    #[arg(long, value_name = "NAME")]
     role: Option<String>,
-    #[arg(long, requires = "role")]
+    /// Bind the role only in this namespace
+    #[arg(long, requires = "role", value_name = "NAME")]
     namespace: Option<String>,
+    /// Replace FILE even if it holds another kubeconfig
     #[arg(long)]
     force: bool,
 }
@@ -60,9 +99,14 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     }
 
     let verb = if run.is_plan() { Verb::Plan } else { Verb::Apply };
-    let command = args.withdraw.map_or(Remote::standalone_step("access"), |user| {
-        Remote::standalone_step("withdraw").arg(verb).arg("--").arg(Arg::literal(&user)).tolerating_findings()
-    });
+    let command = match args.withdraw {
+        Some(user) => Remote::standalone_step("withdraw")
+            .arg(verb)
+            .arg("--")
+            .arg(Arg::literal(&user))
+            .tolerating_findings(),
+        None => Remote::standalone_step("access"),
+    };
     let host = find_issuer(run)?;
     run.step(&host, &command)
 }
@@ -78,6 +122,15 @@ fn find_issuer(run: &mut Run) -> Outcome<Hosts> {
     run.refuse(3, "no control plane reaches the API")
 }
 
+fn is_reserved(name: &str) -> bool {
+    name.starts_with("system:") || name.starts_with("kubeadm:") || name == "kubernetes-admin"
+}
+
+/// kubeadm splits --org at commas, ssh-fan expands braces, and a binding's name cannot hold / or %.
+fn has_forbidden_character(name: &str) -> bool {
+    name.starts_with('-') || name.contains(|c: char| c.is_control() || ",\"{}/%".contains(c))
+}
+
 impl Request {
     fn subjects(&self) -> impl Iterator<Item = &String> {
         [&self.user].into_iter().chain(&self.terms.group)
@@ -88,22 +141,14 @@ impl Request {
     }
 
     fn validate(&self, run: &Run) -> Result<(), String> {
-        let is_reserved = |name: &&String| {
-            name.starts_with("system:") || name.starts_with("kubeadm:") || *name == "kubernetes-admin"
-        };
-        if let Some(name) = self.subjects().find(is_reserved) {
+        if let Some(name) = self.subjects().find(|name| is_reserved(name)) {
             return Err(format!(
                 "{name} is reserved, and its access could not be withdrawn; use --role cluster-admin instead"
             ));
         }
 
-        // kubeadm splits --org at commas, ssh-fan expands braces, and a binding's name cannot hold / or %.
-        let is_forbidden = |name: &&String| {
-            name.starts_with('-') || name.contains(|c: char| c.is_control() || ",\"{}/%".contains(c))
-        };
-        if let Some(name) =
-            self.subjects().chain(&self.terms.role).chain(&self.terms.namespace).find(is_forbidden)
-        {
+        let mut names = self.subjects().chain(&self.terms.role).chain(&self.terms.namespace);
+        if let Some(name) = names.find(|name| has_forbidden_character(name)) {
             return Err(format!("a name may not start with - or contain any of , \" {{ }} / %: {name}"));
         }
 

@@ -1,5 +1,6 @@
-//! The flows. Each has its options, and a function that runs its list of parts.
+//! The flows. Each has its manual as its header, its options, and a function that runs its list of parts.
 
+mod api;
 mod backup;
 mod bundle;
 mod kubeconfig;
@@ -8,16 +9,19 @@ mod renew;
 mod reset;
 mod restore;
 mod rotation;
+mod traffic;
 mod up;
 mod volumes;
 
 use std::rc::Rc;
 
-use clap::ValueEnum;
+use clap::{Command, ValueEnum};
 use platform::Risk;
 
+use crate::manual::Manual;
 use crate::options::Options;
-use crate::run::{Outcome, Run};
+use crate::outcome::Outcome;
+use crate::run::Run;
 use crate::system::System;
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -47,6 +51,25 @@ impl FlowName {
             Self::ClusterRestore => self.start(restore::run, words, system),
             Self::ClusterRestoreVolume => self.start(volumes::run, words, system),
             Self::ClusterUp => self.start(up::run, words, system),
+        }
+    }
+
+    /// Returns the documented command line, and the source text whose header is the rest of the manual.
+    pub(crate) fn manual(self, name: &'static str) -> (Command, &'static str) {
+        fn of<A: clap::Args>(manual: &Manual, name: &'static str) -> (Command, &'static str) {
+            (manual.command::<A>(name), manual.source)
+        }
+
+        match self {
+            Self::ClusterBackup => of::<backup::Args>(&backup::MANUAL, name),
+            Self::ClusterBundle => of::<bundle::Args>(&bundle::MANUAL, name),
+            Self::ClusterKubeconfig => of::<kubeconfig::Args>(&kubeconfig::MANUAL, name),
+            Self::ClusterReboot => of::<reboot::Args>(&reboot::MANUAL, name),
+            Self::ClusterRenew => of::<renew::Args>(&renew::MANUAL, name),
+            Self::ClusterReset => of::<reset::Args>(&reset::MANUAL, name),
+            Self::ClusterRestore => of::<restore::Args>(&restore::MANUAL, name),
+            Self::ClusterRestoreVolume => of::<volumes::Args>(&volumes::MANUAL, name),
+            Self::ClusterUp => of::<up::Args>(&up::MANUAL, name),
         }
     }
 

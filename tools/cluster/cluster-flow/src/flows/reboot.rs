@@ -1,19 +1,59 @@
-//! cluster-reboot: updates and reboots one host after the other.
+//! Reboots the hosts of a cluster one after the other, while the cluster keeps
+//! serving. It can install updates first.
+//!
+//! # The roll
+//!
+//! Control planes go first, then workers, then balancers. Each is taken out of
+//! haproxy and drained; the next starts when etcd, the API server and the node are
+//! ready again. See node-roll(1). The run is refused before any change if the
+//! cluster cannot do without one of the hosts. After a failure or an interruption,
+//! run it again: it continues. After a finished run, one without --if-needed
+//! reboots every host again. The section maintenance of the document has the
+//! defaults of the options, and a check between hosts. The run ends with the check
+//! traffic of cluster-verify(1).
+//!
+//! A host needs a reboot if a newer kernel is installed, or a package has asked for
+//! it; see node-prep(1). Updates leave kubelet, kubeadm, kubectl and other minor
+//! versions of containerd to cluster-up(1). A plan uses the hosts' package lists as
+//! they are; a run refreshes them.
+//!
+//! # Output
+//!
+//! Prints a record for each step and each package.
+//!
+//! # Exit status
+//!
+//! 0 done, or nothing is due; 1 a plan has hosts that are due, the run was refused
+//! or a step failed; 2 the document or an option is invalid; 3 a host or the
+//! cluster is unreachable.
 
+use crate::flows::traffic::Traffic;
 use crate::hosts::{Host, Hosts};
+use crate::manual::Manual;
 use crate::options::{DrainArgs, usage_error};
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::{Arg, HostFile, Remote};
-use crate::roll::Roll;
-use crate::run::{Outcome, Run, Verb};
-use crate::verification::Traffic;
+use crate::run::{Roll, Run};
 
 const NEEDS_REBOOT: &str = "node-prep plan --host {name} --only reboot";
 
+pub(super) const MANUAL: Manual = Manual {
+    source: include_str!("reboot.rs"),
+    plan: "prints the hosts in order, and their updates",
+    shared_options: &[
+        ("select", "Only the hosts that match, such as role=worker"),
+        ("max_unavailable", "Work on this many workers at once"),
+        ("allow_downtime", "Go on if there is only one control plane or balancer"),
+    ],
+};
+
 #[derive(clap::Args)]
 pub(super) struct Args {
-    #[arg(long, value_parser = ["security", "all"])]
+    /// Install these updates while a host is out of service
+    #[arg(long, value_parser = ["security", "all"], value_name = "UPDATES")]
     upgrade: Option<String>,
+    /// Skip hosts that need nothing; reboot only where required
     #[arg(long)]
     if_needed: bool,
     #[command(flatten)]
@@ -73,10 +113,10 @@ impl Part<Args> for Reboot {
 }
 
 fn roll(run: &mut Run, args: &Args, hosts: &Hosts, verb: Verb) -> Outcome {
-    let mut check = args.upgrade.as_ref().map_or_else(
-        || NEEDS_REBOOT.to_owned(),
-        |updates| format!("node-prep plan --host {{name}} --only packages,reboot --upgrade {updates}"),
-    );
+    let mut check = match &args.upgrade {
+        Some(updates) => format!("node-prep plan --host {{name}} --only packages,reboot --upgrade {updates}"),
+        None => NEEDS_REBOOT.to_owned(),
+    };
 
     // An apply resolves what the check finds, so only a plan prints it.
     if verb == Verb::Apply {

@@ -1,23 +1,73 @@
-//! cluster-renew: repairs expired certificates at once, and renews the others in a roll. With a control plane down, the
-//! roll's guard would refuse, so the nodes are renewed in turn without it, and etcd is not restarted.
+//! Renews a cluster's certificates, and restarts what uses them, node by node.
+//!
+//! # Renewal
+//!
+//! node-roll(1) takes each control plane out of the balancers; kubeadm-renew(1)
+//! renews, restarts and verifies. That includes the kubelets' certificates, and
+//! pods that were not restarted after a renewal by hand. No pod is evicted. The run
+//! is refused while an etcd member is down. If it is interrupted, run it again. If
+//! --select leaves a dead control plane out, the others are renewed in turn, and
+//! etcd is not restarted.
+//!
+//! With --within, nothing changes until something is due, which suits cron:
+//!
+//! ```text
+//! cluster-renew --within 30d platform.yaml
+//! ```
+//!
+//! Expired certificates are renewed first, on all nodes at once, since the cluster
+//! may be down. A kubelet that missed its rotation gets a new certificate from a
+//! control plane. At the end cert-expiry(1) checks every node, and names what
+//! cannot be renewed here, such as a CA. Copies of admin.conf keep the old
+//! certificate: get a new one with cluster-kubeconfig(1).
+//!
+//! --rotate-ca drains each node once, and restarts each API server three times.
+//! Afterwards the API, etcd and the kubelets refuse all earlier certificates and
+//! tokens. Read "Rotate the CA" in docs/cluster-operations.md first.
+//!
+//! # Output
+//!
+//! Prints a record for each step, renewed file and restart.
+//!
+//! # Exit status
+//!
+//! 0 renewed and checked, or nothing is due; 1 a plan has something due, a finding
+//! remains, or the run was refused; 2 the document or an option is invalid; 3 a
+//! host is unreachable, or a step failed: run it again.
+
+// Expired certificates are repaired at once, and the others renewed in a roll. With a control plane down, the roll's
+// guard would refuse, so the nodes are renewed in turn without it, and etcd is not restarted.
 
 use records::{Severity, Status};
 
+use crate::flows::traffic::Traffic;
 use crate::hosts::{Host, Hosts};
+use crate::manual::Manual;
 use crate::options::{DrainArgs, flag, usage_error};
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Part, Parts};
 use crate::remote::{Arg, Remote};
 use crate::reply::{HostFinding, Outline, Reply};
-use crate::roll::Roll;
-use crate::run::{Outcome, Run, Verb};
-use crate::verification::Traffic;
+use crate::run::{Roll, Run};
 
 const PARTS: &Parts<Renewal> = &[&Repair, &Renew, &Verify, &Traffic];
 
+pub(super) const MANUAL: Manual = Manual {
+    source: include_str!("renew.rs"),
+    plan: "prints what is due, and writes nothing outside the hosts' /run/bareplane",
+    shared_options: &[
+        ("select", "Only these nodes, as in inventory(1)"),
+        ("max_unavailable", "The workers whose kubelets restart at once"),
+        ("allow_downtime", "Also restart the only control plane"),
+    ],
+};
+
 #[derive(clap::Args)]
 pub(super) struct Args {
-    #[arg(long, value_parser = parse_time)]
+    /// Renew only what expires within TIME [default: everything]
+    #[arg(long, value_parser = parse_time, value_name = "TIME")]
     within: Option<String>,
+    /// Replace all CAs and the service accounts' key instead; --force and --drain-timeout are for its drains
     #[arg(long, conflicts_with = "within")]
     rotate_ca: bool,
     #[command(flatten)]
@@ -48,7 +98,7 @@ pub(super) fn run(run: &mut Run, Args { within, rotate_ca, drain }: Args) -> Out
     run.give_notice("renew all certificates, and restart the control planes and kubelets of")?;
     run.announce_preflight("check", PARTS);
     log_in(run)?;
-    if run.has_remains_of("rotation") {
+    if run.any_host(Host::has_unfinished_rotation) {
         return run.refuse(1, "a rotation of the CA is unfinished; run this with --rotate-ca");
     }
 
@@ -96,9 +146,8 @@ impl Renewal {
         if self.is_degraded {
             let in_turn: &[_] = if verb == Verb::Apply { &["--serial", "1", "--max-fail", "0"] } else { &[] };
             let command = self.command(verb).timeout("20m").fan_options(in_turn);
-            return [hosts.control_planes(), hosts.workers()]
-                .iter()
-                .try_for_each(|hosts| run.step(hosts, &command));
+            run.step(&hosts.control_planes(), &command)?;
+            return run.step(&hosts.workers(), &command);
         }
 
         let mut roll = Roll::new("renew", self.command(Verb::Apply));
@@ -231,24 +280,33 @@ impl Part<Renewal> for Verify {
     fn apply(&self, run: &mut Run, renewal: &mut Renewal, hosts: &Hosts, (): ()) -> Outcome {
         let limits = ["--warn", renewal.within.as_deref().unwrap_or("30d"), "--crit", "1s"];
         let scan = Remote::command("cert-expiry", "scan").args(limits).arg("--platform").arg(Arg::document());
-        let mut findings = run.query(hosts, &scan)?.findings()?;
+        let reply = run.query(hosts, &scan)?;
 
-        // The kubelet rotates its client certificate in time, or else kubeadm-renew would have renewed it.
-        findings.retain(|finding| {
-            let is_rotated = ["/kubelet-client-current.pem", "/kubelet.conf"]
-                .iter()
-                .any(|name| finding.target.ends_with(name));
-            finding.status != Status::NotApplicable && !(finding.status == Status::Warn && is_rotated)
-        });
-
-        let is_of_kept_etcd = |finding: &mut HostFinding| {
-            renewal.is_degraded && finding.check == "not-restarted" && finding.target.contains("/etcd/")
-        };
-        if findings.extract_if(.., is_of_kept_etcd).count() > 0 {
+        let (of_kept_etcd, findings): (Vec<_>, Vec<_>) = reply
+            .findings()?
+            .into_iter()
+            .filter(needs_attention)
+            .partition(|finding| renewal.is_degraded && is_of_etcd_without_restart(finding));
+        if !of_kept_etcd.is_empty() {
             run.report.message("etcd is not restarted while a member is down; the next run with all control planes does that");
         }
 
         run.report_unresolved(&findings);
         Ok(())
     }
+}
+
+/// The kubelet rotates its client certificate in time, or else kubeadm-renew would have renewed it.
+fn needs_attention(finding: &HostFinding) -> bool {
+    let is_rotated =
+        finding.target.ends_with("/kubelet-client-current.pem") || finding.target.ends_with("/kubelet.conf");
+    match finding.status {
+        Status::NotApplicable => false,
+        Status::Warn => !is_rotated,
+        _ => true,
+    }
+}
+
+fn is_of_etcd_without_restart(finding: &HostFinding) -> bool {
+    finding.check == "not-restarted" && finding.target.contains("/etcd/")
 }

@@ -1,15 +1,49 @@
-//! cluster-reset: takes nodes out of the cluster, or destroys it.
+//! Removes Kubernetes from nodes, or from a whole cluster. cluster-up(1) can then
+//! set them up again.
+//!
+//! # Usage
+//!
+//! ```text
+//! cluster-reset [plan|apply] --select EXPR [OPTION…] PLATFORM
+//! cluster-reset [plan|apply] --destroy NAME [OPTION…] PLATFORM
+//! ```
+//!
+//! # Resets
+//!
+//! With --select, nodes leave one at a time, as in node-replace(1): each is drained
+//! as maintenance.drain says, and its etcd member and Node are deleted, unless the
+//! cluster cannot do without it. A control plane's backups are deleted, after one
+//! that stays has taken a new one. A balancer gives up the virtual address, unless
+//! it is the last. For a dead machine, use node-replace itself. --destroy drains
+//! nothing, needs no API, and names the backups that it leaves. Both refuse a host
+//! of another cluster.
+//!
+//! A reset runs `kubeadm reset`, and removes what that leaves: etcd's data and its
+//! copies, Calico's configuration, devices and routes, the packet filter rules of
+//! kube-proxy and Calico, Bareplane's timers and agents with their secrets, the
+//! registries' logins, and root's kubeconfig if it has only this cluster. Packages,
+//! images, logs and volumes stay. So do other CNI configurations, which are named.
+//!
+//! There is no undo: run cluster-backup(1) first. An interrupted run continues when
+//! you run it again; a second run changes nothing.
+//!
+//! # Exit status
+//!
+//! 0 done; 1 a plan has changes, or the run was refused; 2 the document or an
+//! option is invalid; 3 a host or the cluster is unreachable.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
 use crate::hosts::{Host, Hosts};
+use crate::manual::Manual;
 use crate::options::{flag, usage_error};
+use crate::outcome::{Outcome, Stop, Verb};
 use crate::part::{ListedPart, Part, Parts};
 use crate::remote::{ADMIN_CONF, Arg, NO_TIME_LIMIT, Negative, Remote};
 use crate::reply::Outline;
-use crate::run::{Outcome, Run, Stop, Verb};
+use crate::run::Run;
 
 const DESTRUCTION: &Parts<()> = &[
     &Wipe { name: "workers", hosts: Hosts::workers, step: reset_step },
@@ -22,10 +56,21 @@ const ETCD_LOGIN: [&str; 3] = [
     "--key=/etc/kubernetes/pki/etcd/healthcheck-client.key",
 ];
 
+pub(super) const MANUAL: Manual = Manual {
+    source: include_str!("reset.rs"),
+    plan: "prints what would change",
+    shared_options: &[
+        ("select", "Take these nodes and balancers out, and reset them"),
+        ("accept", "Go on despite the danger of this name; may be repeated"),
+    ],
+};
+
 #[derive(clap::Args)]
 pub(super) struct Args {
-    #[arg(long)]
+    /// Delete the cluster NAME and all of its data
+    #[arg(long, value_name = "NAME")]
     destroy: Option<String>,
+    /// Also delete pods that nothing recreates, or whose node is not ready
     #[arg(long)]
     force: bool,
 }
@@ -199,6 +244,7 @@ impl Removal {
             Remote::command("etcd-check", "backup").arg("--dir").arg(dir).args(["--label", "before-reset"]);
         run.step(&self.operator, &backup.timeout("45m"))
     }
+
     /// Runs node-replace, and returns its records without the next steps, which are this flow's own.
     fn node_replace(&self, run: &mut Run, verb: Verb, node: &str, is_silent: bool) -> Outcome<Vec<String>> {
         let command = Remote::command("node-replace", verb)
@@ -211,14 +257,11 @@ impl Removal {
             .arg(Arg::document())
             .timeout(NO_TIME_LIMIT);
 
-        let reply = run.try_on(
-            &self.operator,
-            &command,
-            if verb == Verb::Plan { Negative::Answer } else { Negative::Failure },
-        )?;
+        let negative = if verb == Verb::Plan { Negative::Answer } else { Negative::Failure };
+        let reply = run.try_on(&self.operator, &command, negative)?;
         let records = reply.without("next-step");
-        let status =
-            reply.status.max(records.iter().any(|line| Outline::parse(line).is_failed_step()).into());
+        let has_failed_step = records.iter().any(|line| Outline::parse(line).is_failed_step());
+        let status = reply.status.max(has_failed_step.into());
         if status == 0 {
             return Ok(records);
         }

@@ -1,4 +1,51 @@
-//! cluster-restore: restores etcd on all control planes together, one phase after the other.
+//! Restores a cluster from a backup after etcd has lost its quorum or its data. All
+//! changes since the backup are lost; a plan and a run say how old it is.
+//!
+//! # The restore
+//!
+//! The backup is copied to the control planes, for a plan too, and removed at the
+//! end. kubeadm-restore(1) checks it, and refuses a healthy cluster or another's
+//! backup. All control planes build their new data, then all stop, then all start
+//! as one new etcd cluster, with the backup's keys. The kubelets restart, those of
+//! the workers in turn, and an unfinished roll is aborted. The old data stays in
+//! /var/lib/etcd/member.before-ID. After an interruption or a failure, run it again
+//! with the same file: it continues.
+//!
+//! Roles that cluster-kubeconfig(1) has withdrawn since the backup are withdrawn
+//! again. If the API could not list the roles before the restore, all of its roles
+//! go, and the commands that grant them again are printed. Other bindings that have
+//! come back are named.
+//!
+//! # New disks
+//!
+//! A control plane with a new disk is left out, and cluster-up(1) joins it later.
+//! If all disks are new, cluster-up builds the first around the restored data:
+//!
+//! ```text
+//! cluster-up --part hosts,repositories,packages,nodes,runtime platform.yaml
+//! cluster-restore --from backup.tar platform.yaml
+//! cluster-up platform.yaml
+//! ```
+//!
+//! cluster-restore-volume(1) then brings back the data of the nodes' own volumes.
+//!
+//! # Other cases
+//!
+//! To go back from an upgrade, set cluster.kubernetes to the backup's version,
+//! restore the backup `before-upgrade` with --force, and run cluster-up.
+//!
+//! A control plane outside --select has the old data: keep it off, or reset it. If
+//! the document has changed since the backup, run cluster-up afterwards.
+//!
+//! # Output
+//!
+//! Prints a record for each step and each replaced file.
+//!
+//! # Exit status
+//!
+//! 0 restored, and the API answers; 1 refused, a plan has a restore due, a test
+//! failed, or cluster-up has to run; 2 the backup, the document or an option is
+//! invalid; 3 a host is unreachable, or a step failed: run it again.
 
 use std::fs::File;
 use std::io::Read;
@@ -13,12 +60,13 @@ use serde::Deserialize;
 use super::backup::Verification;
 use super::volumes::steps::{self, Keys};
 use crate::hosts::{Host, Hosts};
+use crate::manual::Manual;
 use crate::options::{flag, option};
+use crate::outcome::{Outcome, Stop, Verb};
 use crate::part::{Parts, Phase};
 use crate::remote::{Arg, HostFile, Remote};
 use crate::reply::{HostFinding, Hosted, Outline, Reply};
-use crate::roll::Roll;
-use crate::run::{Outcome, Run, Stop, Verb};
+use crate::run::{Roll, Run};
 
 /// One preflight and plan, [`Restore::check`], covers all phases.
 const PARTS: &Parts<Restore> = &[
@@ -27,14 +75,7 @@ const PARTS: &Parts<Restore> = &[
         hosts: Hosts::control_planes,
         work: |run, restore: &Restore, hosts| restore.reach(run, hosts, "prepared"),
     },
-    &Phase {
-        name: "stop",
-        hosts: Hosts::control_planes,
-        work: |run, restore: &Restore, hosts| {
-            run.step(&keeper_of_access(run), &Remote::standalone_step("save-access").arg(Verb::Apply))?;
-            restore.reach(run, hosts, "stopped")
-        },
-    },
+    &Phase { name: "stop", hosts: Hosts::control_planes, work: stop },
     &Phase {
         name: "start",
         hosts: Hosts::control_planes,
@@ -49,16 +90,29 @@ const CHUNK_BYTES: u64 = 128 << 20;
 const KUBELET_PAUSE: Duration = Duration::from_secs(15);
 const MAX_KUBELET_BATCHES: usize = 20;
 
+pub(super) const MANUAL: Manual = Manual {
+    source: include_str!("restore.rs"),
+    plan: "prints what would be replaced",
+    shared_options: &[("select", "Restore only these nodes, such as 'name!=cp3'")],
+};
+
 #[derive(clap::Args)]
 pub(super) struct Args {
-    #[arg(long)]
+    /// A local backup of cluster-backup(1) or the timer, or a plain snapshot; with --identity also `latest`, or a
+    /// name in the store of cluster.backup.offsite
+    #[arg(long, value_name = "FILE")]
     from: String,
-    #[arg(long)]
+    /// The private key of an encrypted backup; see backup-store(1)
+    #[arg(long, value_name = "FILE")]
     identity: Option<String>,
-    #[arg(long)]
+    /// The path of etcdutl on the control planes [default: from etcd's image]
+    #[arg(long, value_name = "PATH")]
     etcdutl: Option<String>,
+    /// Restore even if etcd is healthy
     #[arg(long)]
     force: bool,
+    /// Only restore into a scratch etcd on one control plane, and read the Secrets; with --identity also restore
+    /// and check three claims there. The cluster is not touched
     #[arg(long, conflicts_with_all = ["force", "etcdutl"])]
     test: bool,
 }
@@ -111,7 +165,7 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     }
 
     // On a new machine, cluster-up does this once the API runs.
-    if is_due || (run.has_remains_of("access") && !run.is_plan()) {
+    if is_due || (run.any_host(Host::has_saved_access) && !run.is_plan()) {
         run.step(
             &keeper_of_access(run).joined(),
             &Remote::standalone_step("review-access").arg(Verb::Apply).tolerating_findings(),
@@ -137,7 +191,7 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
 /// Returns the control plane that holds the list of roles from before the restore.
 fn keeper_of_access(run: &Run) -> Hosts {
     let planes = run.selected().control_planes();
-    planes.named(planes.iter().min_by_key(|host| !host.has_joined()).map(Host::name))
+    planes.first_joined_or_first()
 }
 
 /// Says how old the backup is, and returns its name for the history.
@@ -170,7 +224,7 @@ fn describe_backup(run: &mut Run, path: &str) -> Outcome<String> {
 /// Restores the backup into a scratch etcd on one control plane. That changes nothing, so it needs no lock.
 fn test(run: &mut Run, path: &str, identity: Option<&str>) -> Outcome {
     let planes = run.usable_control_planes()?;
-    let host = planes.named(planes.iter().min_by_key(|host| !host.has_joined()).map(Host::name));
+    let host = planes.first_joined_or_first();
     send_backup(run, &host, path)?;
 
     let mut findings = run.query(&host, &kubeadm_restore(run, "test"))?.findings()?;
@@ -244,10 +298,13 @@ fn send_backup(run: &mut Run, hosts: &Hosts, path: &str) -> Outcome {
     let file = File::open(path).context(&context)?;
     loop {
         let mut chunk = Vec::new();
-        if (&file).take(CHUNK_BYTES).read_to_end(&mut chunk).context(&context)? == 0 {
+        let length = (&file).take(CHUNK_BYTES).read_to_end(&mut chunk).context(&context)?;
+        if length == 0 {
             return Ok(());
         }
-        run.step(hosts, &append.clone().stdin(run.work.write("chunk", chunk)?))?;
+
+        let chunk_path = run.work.write("chunk", chunk)?;
+        run.step(hosts, &append.clone().stdin(chunk_path))?;
     }
 }
 
@@ -294,6 +351,11 @@ impl Restore {
     }
 }
 
+fn stop(run: &mut Run, restore: &Restore, hosts: &Hosts) -> Outcome {
+    run.step(&keeper_of_access(run), &Remote::standalone_step("save-access").arg(Verb::Apply))?;
+    restore.reach(run, hosts, "stopped")
+}
+
 /// Restarts a few at a time, so that each Service keeps endpoints.
 fn restart_kubelets(run: &mut Run, _: &Restore, hosts: &Hosts) -> Outcome {
     let names: Vec<_> = hosts.names().collect();
@@ -313,18 +375,22 @@ fn restart_kubelets(run: &mut Run, _: &Restore, hosts: &Hosts) -> Outcome {
 /// A roll that was cut short may have left a control plane out of haproxy.
 fn finish(run: &mut Run, restore: &Restore, hosts: &Hosts) -> Outcome {
     if run.may_have_unfinished_roll() {
-        let call = |run: &mut Run, subcommand| {
-            run.attempt(|run| run.node_roll(subcommand, &run.selected(), &Roll::default()))
-        };
-        if call(run, "status")?.0 != Ok(0) {
-            let (result, lines) = call(run, "abort")?;
-            run.report.replay(&lines);
-            if result != Ok(0) {
-                run.findings.is_unresolved = true;
-                run.report.message("a roll may be unfinished: see `node-roll status`");
-            }
-        }
+        abort_roll(run)?;
+    }
+    restore.reach(run, hosts, "finished")
+}
+
+fn abort_roll(run: &mut Run) -> Outcome {
+    let (status, _) = run.attempt(|run| run.node_roll("status", &run.selected(), &Roll::default()))?;
+    if status == Ok(0) {
+        return Ok(());
     }
 
-    restore.reach(run, hosts, "finished")
+    let (status, lines) = run.attempt(|run| run.node_roll("abort", &run.selected(), &Roll::default()))?;
+    run.report.replay(&lines);
+    if status != Ok(0) {
+        run.findings.is_unresolved = true;
+        run.report.message("a roll may be unfinished: see `node-roll status`");
+    }
+    Ok(())
 }

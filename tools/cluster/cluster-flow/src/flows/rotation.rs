@@ -6,17 +6,18 @@ use std::time::Duration;
 
 use cli::{Context, Error};
 use cluster_records::rotation::{CREDENTIALS_FILE, KEYS_FILE, RotationKeys};
-use records::NextStep;
-use serde_json::Value;
+use records::{Action, NextStep};
 
+use super::api::{self, ConfigMap};
 use super::renew::issue_credentials;
+use crate::findings::change;
+use crate::flows::traffic::Traffic;
 use crate::hosts::{Host, Hosts};
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Parts, Phase};
 use crate::remote::{CA_CERTIFICATE, Remote};
 use crate::reply::Hosted;
-use crate::roll::Roll;
-use crate::run::{Outcome, Run, Verb};
-use crate::verification::Traffic;
+use crate::run::{Roll, Run};
 
 const TOOL: &str = "kubeadm-renew";
 const ROLL: &str = "rotate-ca";
@@ -46,17 +47,15 @@ pub(super) fn run(run: &mut Run) -> Outcome {
     check_hosts(run)?;
 
     let nodes = run.hosts().joined();
-    if !run.has_remains_of("rotation") {
+    if !run.any_host(Host::has_unfinished_rotation) {
         run.guard_roll(&nodes, ROLL, &["--drain"])?;
     }
 
     run.finish_preflight()?;
     if run.is_plan() {
-        let change = |name: &str| Hosted {
-            host: Some(name.to_owned()),
-            inner: crate::findings::change(name, CA_CERTIFICATE, records::Action::Update),
-        };
-        run.report_unresolved(&run.hosts().names().map(change).collect::<Vec<_>>());
+        for name in run.hosts().names() {
+            run.report_unresolved(&[Hosted::on(name, change(name, CA_CERTIFICATE, Action::Update))]);
+        }
         return Ok(());
     }
 
@@ -65,6 +64,11 @@ pub(super) fn run(run: &mut Run) -> Outcome {
     let mut keys = distribute_keys(run, &nodes)?;
     run.run_parts(&mut keys, PARTS)?;
 
+    print_next_steps(run);
+    Ok(())
+}
+
+fn print_next_steps(run: &mut Run) {
     let steps = [
         (
             "cluster-up --part verify --kubeconfig-out FILE PLATFORM",
@@ -80,13 +84,10 @@ pub(super) fn run(run: &mut Run) -> Outcome {
         ),
     ];
 
-    let step = |(command, why): (&str, &str)| NextStep {
-        on: "this machine".into(),
-        command: command.into(),
-        why: why.into(),
-    };
-    run.report.records(&steps.map(|entry| Hosted { host: None, inner: step(entry) }));
-    Ok(())
+    for (command, why) in steps {
+        let inner = NextStep { on: "this machine".into(), command: command.into(), why: why.into() };
+        run.report.records(&[Hosted { host: None, inner }]);
+    }
 }
 
 /// A host that misses the rotation is locked out, so only a dead one may be left out, and only by `--select`.
@@ -130,7 +131,7 @@ fn require_all_workers(run: &mut Run) -> Outcome {
 fn distribute_keys(run: &mut Run, nodes: &Hosts) -> Outcome<RotationKeys> {
     let planes = nodes.control_planes();
     let source =
-        planes.named(planes.iter().min_by_key(|host| !host.has_remains_of("rotation")).map(Host::name));
+        planes.named(planes.iter().min_by_key(|host| !host.has_unfinished_rotation()).map(Host::name));
     let json = run.output(&source, &Remote::command(TOOL, "new-ca").for_host())?;
 
     // The parser's message could quote a key.
@@ -163,29 +164,11 @@ fn roll(run: &mut Run, hosts: &Hosts, phase: &str, options: &[&str]) -> Outcome 
 
 /// A new pod reads the CAs from its namespace's `kube-root-ca.crt`, so each of those must have the new one first.
 fn restart_pods(run: &mut Run, keys: &RotationKeys, nodes: &Hosts) -> Outcome {
-    let list = Remote::kubectl(&[
-        "get",
-        "configmaps",
-        "-A",
-        "--field-selector",
-        "metadata.name=kube-root-ca.crt",
-        "-o",
-        "json",
-    ]);
-
     let deadline = run.system.now() + PUBLICATION_TIMEOUT;
-    let has_new_ca =
-        |map: &Value| map["data"]["ca.crt"].as_str().is_some_and(|bundle| bundle.contains(keys.ca.trim()));
 
     // A continued run may have no API on its seed until the roll has finished that node.
-    while !run.may_have_unfinished_roll() {
-        let maps: Value = run
-            .try_output(&run.seed(), &list)?
-            .and_then(|text| serde_json::from_str(&text).ok())
-            .unwrap_or_default();
-        if maps["items"].as_array().is_some_and(|maps| maps.iter().all(has_new_ca)) {
-            break;
-        } else if run.system.now() >= deadline {
+    while !run.may_have_unfinished_roll() && !is_published(run, keys.ca.trim())? {
+        if run.system.now() >= deadline {
             return run
                 .refuse(3, "the controller manager has not published the new CA in each kube-root-ca.crt");
         }
@@ -193,6 +176,13 @@ fn restart_pods(run: &mut Run, keys: &RotationKeys, nodes: &Hosts) -> Outcome {
     }
 
     roll(run, nodes, "pods", &["--drain"])
+}
+
+fn is_published(run: &mut Run, ca: &str) -> Outcome<bool> {
+    let Some(maps) = api::list_named::<ConfigMap>(run, "configmaps", "kube-root-ca.crt")? else {
+        return Ok(false);
+    };
+    Ok(maps.iter().all(|map| map.data.get("ca.crt").is_some_and(|bundle| bundle.contains(ca))))
 }
 
 fn sign(run: &mut Run, _: &RotationKeys, planes: &Hosts) -> Outcome {

@@ -30,29 +30,27 @@ flags() {
   done
 }
 
-# state plan [VIP…]: prints whether this host has joined, the CA that it trusts, the optional parts that were applied to
-# it, the virtual addresses that it holds, the endpoint at which it reaches the API, and its machine.
+# files: prints the paths by which a flow tells what was set up on this host, or is unfinished there.
+files() {
+  local path
+  for path in /etc/systemd/system/multi-user.target.d/50-bareplane-*.conf /etc/bareplane/{*,agents/*.json} \
+    "$STATE"/{,addons/,renew/,restore/}* /etc/kubernetes/pki/encryption.yaml; do
+    [ ! -e "$path" ] || printf ' %s' "${path//[^[:alnum:]\/._-]/_}"
+  done
+}
+
+# state plan [VIP…]: prints whether this host has joined, the CA that it trusts, its files, the virtual addresses that it
+# holds, the endpoint at which it reaches the API, and its machine.
 state() {
-  local joined=false roll=false journal=$STATE/node-roll/journal.json ca="" name sections="" vip vips="" endpoint
+  local joined=false roll=false journal=$STATE/node-roll/journal.json ca="" vip vips="" endpoint
   [ ! -e /etc/kubernetes/kubelet.conf ] || [ -e $STATE/kubeadm/init ] || [ -e $STATE/kubeadm/join ] || joined=true
   [ ! -r /etc/kubernetes/pki/ca.crt ] || ca=$(base64 -w0 /etc/kubernetes/pki/ca.crt)
   [ ! -e $journal ] || grep -q '"is_finished": *true' $journal || roll=true
-  for name in monitoring logging renewal approver spread volumes; do [ ! -e /etc/systemd/system/multi-user.target.d/50-bareplane-$name.conf ] || sections+=" $name"; done
-  [ ! -e /etc/bareplane/agents/backup.json ] || sections+=" offsite"
-  [ ! -e /etc/bareplane/firewall.nft ] || sections+=" firewall"
-  [ ! -e $STATE/node-groups ] || sections+=" groups"
-  [ ! -e $STATE/restore/state.json ] || sections+=" restore"
-  [ ! -e $STATE/access-before-restore ] || sections+=" access"
-  [ ! -e /etc/kubernetes/pki/encryption.yaml ] || sections+=" keys"
-  [ ! -e $STATE/renew/rotation.json ] || sections+=" rotation"
-  for name in "$STATE"/addons/*; do
-    case ${name##*/} in image-updates) sections+=" updates" ;; bareplane-logs) sections+=" logging" ;; *) sections+=" addons" ;; esac
-  done
   for vip in "${@:2}"; do [ -z "$(ip -o address show to "$vip" 2>/dev/null)" ] || vips+=,\"$vip\"; done
   # The kubelet of a control plane may use its own API server.
   endpoint=$(sed -n '/^ *server: https:/{s|.*//||p;q}' /etc/kubernetes/{admin,kubelet}.conf 2>/dev/null || true)
-  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"sections":"%s","vips":[%s],"endpoint":"%s","flags":"%s","machine":%s}\n' \
-    $joined "$ca" $EUID $roll "${sections# }" "${vips#,}" "${endpoint//[^][:alnum:].:[-]/}" "$(flags)" "$(machine)"
+  printf '{"record":"node-state","joined":%s,"ca":"%s","uid":%s,"roll":%s,"files":"%s","vips":[%s],"endpoint":"%s","flags":"%s","machine":%s}\n' \
+    $joined "$ca" $EUID $roll "$(files)" "${vips#,}" "${endpoint//[^][:alnum:].:[-]/}" "$(flags)" "$(machine)"
 }
 
 # show FILE: prints the file, if it exists.

@@ -1,175 +1,247 @@
-//! Runs commands on the hosts, through ssh-fan. A command's files and programs are sent when it first needs them.
+//! A command for the hosts, with the files and programs that it needs.
 
-mod command;
-mod directory;
-mod programs;
-mod results;
+use std::rc::Rc;
 
-pub(crate) use command::{ADMIN_CONF, Arg, CA_CERTIFICATE, NO_TIME_LIMIT, Remote};
-pub(crate) use directory::{HostDirs, HostFile, SHARED_DIR};
-pub(crate) use results::{Negative, abridge};
+use crate::outcome::Verb;
 
-use self::command::Program;
-use crate::hosts::Hosts;
-use crate::local::{Started, words};
-use crate::reply::{HostResult, Reply};
-use crate::run::{Outcome, Run, Stop};
+pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
+pub(crate) const ENCRYPTION_KEYS: &str = "/etc/kubernetes/pki/encryption.yaml";
+pub(crate) const CA_CERTIFICATE: &str = "/etc/kubernetes/pki/ca.crt";
+/// The value of a timeout option for work that takes as long as the site's mirror or data demand.
+pub(crate) const NO_TIME_LIMIT: &str = "365d";
 
-/// A command that is running on hosts.
-pub(crate) struct RemoteCall {
-    pub(crate) started: Started,
-    command: Remote,
-    /// The hosts whose results are due.
-    hosts: Hosts,
+/// The parent of the runs' directories. Records and journals name a run's files as if they were here.
+pub(crate) const SHARED_DIR: &str = records::host_files::RUN_DIR;
+
+/// A file that is ready to be sent, by its path below the run's directory.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HostFile(pub(crate) String);
+
+impl HostFile {
+    pub(crate) fn document() -> Self {
+        Self("platform.yaml".into())
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.0
+    }
+
+    pub(crate) fn local_name(&self) -> String {
+        format!("files/{}", self.0)
+    }
+
+    /// Returns the directory, with a slash unless it is empty.
+    pub(crate) fn parent(&self) -> &str {
+        self.0.trim_end_matches(|c| c != '/')
+    }
 }
 
-impl Run {
-    /// Plans or applies a change, and prints the hosts' records. A failure ends the run, or leaves a worker out.
-    pub(crate) fn step(&mut self, hosts: &Hosts, command: &Remote) -> Outcome {
-        let reply = self.try_on(hosts, command, command.negative)?;
-        self.pass_on(&reply)
+/// The meaning of a command's status 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Negative {
+    /// A pending change in a plan, and a failure in an apply.
+    PendingChange,
+    /// As `PendingChange`, but an apply continues unless a step has failed.
+    Finding,
+    /// A failure, also in a plan.
+    Failure,
+    /// An answer that the caller evaluates.
+    Answer,
+}
+
+#[derive(Clone)]
+pub(crate) enum Program {
+    /// One of Bareplane's commands.
+    Command(&'static str),
+    /// A step of node-step(1). A standalone one needs no document, and leaves no command installed.
+    NodeStep { is_standalone: bool },
+    /// A program of the host.
+    System(&'static str),
+    /// A bash script, which travels on standard input.
+    Script(Rc<str>),
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Arg {
+    /// A word, in which ssh-fan fills in placeholders such as `{name}`.
+    Word(String),
+    /// The path of a file, after a prefix such as `--extra=`.
+    File(&'static str, HostFile),
+    /// A path below the run's directory, whose content the caller provides.
+    InRunDir(&'static str),
+    /// The option that lifts the command's own time limit.
+    NoTimeout,
+}
+
+impl Arg {
+    /// Returns a word without placeholders.
+    pub(crate) fn literal(text: &str) -> Self {
+        Self::Word(text.replace('{', "{{"))
     }
 
-    /// Runs a command whose status 1 is an answer, and returns its records.
-    pub(crate) fn query(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<Reply> {
-        let started = self.start_on(hosts, command)?;
-        self.finish_query(started)
+    pub(crate) fn document() -> Self {
+        Self::File("", HostFile::document())
     }
 
-    /// Runs a command, and prints its messages. Returns its records, and the status with which it would end the run.
-    pub(crate) fn try_on(&mut self, hosts: &Hosts, command: &Remote, negative: Negative) -> Outcome<Reply> {
-        let started = self.start_on(hosts, command)?;
-        self.finish_on(started, negative)
-    }
-
-    /// Starts a command that prints records, so that another can run meanwhile.
-    pub(crate) fn start_on(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<RemoteCall> {
-        let command = command.clone().fan_options(&["--records"]);
-        let started = self.start_fan_out(hosts, &command)?;
-        Ok(RemoteCall { started, command, hosts: self.available(hosts) })
-    }
-
-    /// The second half of [`Self::try_on`].
-    pub(crate) fn finish_on(&mut self, call: RemoteCall, negative: Negative) -> Outcome<Reply> {
-        let reply = call.started.wait()?;
-        self.print_messages(&reply.messages, &*call.command.is_expected);
-        Ok(self.evaluate_results(negative, &call.hosts, &reply))
-    }
-
-    /// The second half of [`Self::query`].
-    pub(crate) fn finish_query(&mut self, call: RemoteCall) -> Outcome<Reply> {
-        let reply = self.finish_on(call, Negative::Answer)?;
-        if reply.status == 0 { Ok(reply) } else { self.stop_with(&reply) }
-    }
-
-    /// Runs a command on one host, and returns its result with the output. Prints nothing.
-    pub(crate) fn result_of(&mut self, host: &Hosts, command: &Remote) -> Outcome<HostResult> {
-        let reply = self.fan_out(host, &command.clone().fan_options(&["--limit-output", "67108864"]))?;
-        reply.results()?.pop().ok_or_else(|| {
-            self.report.messages(&reply.messages);
-            Stop::Status(3)
-        })
-    }
-
-    /// Returns the output of a command on one host; `None` if it fails.
-    pub(crate) fn try_output(&mut self, host: &Hosts, command: &Remote) -> Outcome<Option<String>> {
-        Ok(self.result_of(host, command)?.into_output().ok())
-    }
-
-    /// Returns the output of a command on one host. A failure ends the run.
-    pub(crate) fn output(&mut self, host: &Hosts, command: &Remote) -> Outcome<String> {
-        self.result_of(host, command)?.into_output().or_else(|message| self.refuse(3, message))
-    }
-
-    /// Copies local files to the hosts. A `target` that ends with a slash is a directory.
-    pub(crate) fn copy(&mut self, hosts: &Hosts, sources: &[String], target: &str) -> Outcome {
-        let args = [&words(&["--host-timeout", "2h"])[..], sources, &[target.to_owned()]].concat();
-        let hosts = self.available(hosts);
-        let reply = self.ssh_fan(&hosts, "copy", &args)?.wait()?;
-        self.print_messages(&reply.messages, &|_| false);
-        let reply = self.evaluate_results(Negative::Failure, &hosts, &reply);
-        self.pass_on(&reply)
-    }
-
-    fn pass_on(&mut self, reply: &Reply) -> Outcome {
-        self.report.lines(reply.text.lines());
-        if reply.status == 0 { Ok(()) } else { Err(Stop::Status(reply.status)) }
-    }
-
-    /// Runs a command, and returns ssh-fan's own output and status.
-    pub(crate) fn fan_out(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<Reply> {
-        self.start_fan_out(hosts, command)?.wait()
-    }
-
-    fn start_fan_out(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<Started> {
-        if self.available(hosts).is_empty() {
-            return Ok(Started::default());
+    pub(crate) fn render(&self, run_dir: &str) -> String {
+        match self {
+            Self::Word(word) => word.clone(),
+            Self::File(prefix, file) => format!("{prefix}{run_dir}/{}", file.name()),
+            Self::InRunDir(name) => format!("{run_dir}/{name}"),
+            Self::NoTimeout => format!("--timeout={NO_TIME_LIMIT}"),
         }
-        self.provide_programs(hosts, command)?;
-        let mut command = command.clone();
-        command.pass_document_on_stdin(self.local_path(&HostFile::document()));
-        self.provide_files(hosts, &command)?;
-        let hosts = self.available(hosts);
-        let (verb, args) = self.fan_args(&hosts, &command)?;
-        self.ssh_fan(&hosts, verb, &args)
+    }
+}
+
+impl From<&str> for Arg {
+    fn from(word: &str) -> Self {
+        Self::Word(word.to_owned())
+    }
+}
+
+impl From<String> for Arg {
+    fn from(word: String) -> Self {
+        Self::Word(word)
+    }
+}
+
+impl From<Verb> for Arg {
+    fn from(verb: Verb) -> Self {
+        verb.as_str().into()
+    }
+}
+
+impl From<&HostFile> for Arg {
+    fn from(file: &HostFile) -> Self {
+        Self::File("", file.clone())
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Remote {
+    pub(crate) program: Program,
+    pub(crate) args: Vec<Arg>,
+    /// Bareplane's commands that must be on the host.
+    pub(crate) commands: Vec<&'static str>,
+    pub(crate) fan_options: Vec<String>,
+    /// The local file that is the command's input.
+    pub(crate) stdin: Option<String>,
+    pub(crate) negative: Negative,
+    /// Tells whether a message of the command is to be hidden.
+    pub(crate) is_expected: Rc<dyn Fn(&str) -> bool>,
+}
+
+impl Remote {
+    fn new(program: Program) -> Self {
+        Self {
+            program,
+            args: Vec::new(),
+            commands: Vec::new(),
+            fan_options: Vec::new(),
+            stdin: None,
+            negative: Negative::PendingChange,
+            is_expected: Rc::new(|_| false),
+        }
     }
 
-    /// Returns ssh-fan's subcommand and its arguments.
-    fn fan_args(&self, hosts: &Hosts, command: &Remote) -> cli::Result<(&'static str, Vec<String>)> {
-        let mut args = command.fan_options.clone();
-        args.extend(command.stdin.iter().flat_map(|path| ["--stdin".to_owned(), path.clone()]));
-        let (verb, program) = match &command.program {
-            Program::Script(text) => ("script", vec![self.work.write_unique("script", text)?]),
-            Program::System(name) => ("run", words(&["--", name])),
-            Program::Command(name) => ("run", words(&["--", &format!("{}/{name}", self.commands_dir())])),
-            Program::NodeStep { .. } => {
-                ("run", [words(&["--"]), self.node_step_words(hosts, command)].concat())
+    pub(crate) fn command(name: &'static str, subcommand: impl Into<Arg>) -> Self {
+        Self::bare_command(name).arg(subcommand)
+    }
+
+    pub(crate) fn bare_command(name: &'static str) -> Self {
+        Self::new(Program::Command(name)).using(&[name])
+    }
+
+    pub(crate) fn node_step(step: &str, mode: impl Into<Arg>) -> Self {
+        Self::new(Program::NodeStep { is_standalone: false }).using(&["node-step"]).arg(step).arg(mode)
+    }
+
+    pub(crate) fn standalone_step(step: &str) -> Self {
+        Self::new(Program::NodeStep { is_standalone: true }).using(&["node-step"]).arg(step)
+    }
+
+    pub(crate) fn system(name: &'static str) -> Self {
+        Self { negative: Negative::Failure, ..Self::new(Program::System(name)) }
+    }
+
+    pub(crate) fn kubectl(args: &[&str]) -> Self {
+        Self::system("kubectl")
+            .args(["--kubeconfig", ADMIN_CONF, "--request-timeout", "10s"])
+            .args(args.iter().copied())
+    }
+
+    pub(crate) fn script(text: &str) -> Self {
+        Self { negative: Negative::Failure, ..Self::new(Program::Script(text.into())) }
+    }
+
+    /// Returns a function of `host.sh`, which needs none of Bareplane's commands.
+    pub(crate) fn host_script(function: &str) -> Self {
+        Self::script(include_str!("host.sh")).arg(function)
+    }
+
+    pub(crate) fn arg(self, arg: impl Into<Arg>) -> Self {
+        self.args([arg])
+    }
+
+    pub(crate) fn args(mut self, args: impl IntoIterator<Item = impl Into<Arg>>) -> Self {
+        self.args.extend(args.into_iter().map(Into::into));
+        self
+    }
+
+    /// Adds the arguments by which a command finds its host in the document.
+    pub(crate) fn for_host(self) -> Self {
+        self.args(["--host", "{name}"]).arg(Arg::document())
+    }
+
+    /// Names further commands of Bareplane that this one runs.
+    pub(crate) fn using(mut self, commands: &[&'static str]) -> Self {
+        self.commands.extend(commands);
+        self
+    }
+
+    pub(crate) fn fan_options(mut self, options: &[&str]) -> Self {
+        self.fan_options.extend(options.iter().map(|option| (*option).to_owned()));
+        self
+    }
+
+    /// Replaces ssh-fan's time limit of ten minutes.
+    pub(crate) fn timeout(self, time: &str) -> Self {
+        self.fan_options(&["--host-timeout", time])
+    }
+
+    pub(crate) fn stdin(self, path: String) -> Self {
+        Self { stdin: Some(path), ..self }
+    }
+
+    /// Lets an apply continue after findings that the command cannot fix.
+    pub(crate) fn tolerating_findings(self) -> Self {
+        Self { negative: Negative::Finding, ..self }
+    }
+
+    pub(crate) fn hiding_messages(self, is_expected: impl Fn(&str) -> bool + 'static) -> Self {
+        Self { is_expected: Rc::new(is_expected), ..self }
+    }
+
+    /// With the document on standard input, most commands need no file on the host, and their line can be repeated.
+    pub(crate) fn pass_document_on_stdin(&mut self, path: String) {
+        match self.program {
+            Program::NodeStep { is_standalone: false } => self.stdin = Some(path),
+            Program::Command(_) if self.stdin.is_none() => {
+                if let Some(arg) = self.args.iter_mut().find(|arg| **arg == Arg::document()) {
+                    *arg = "-".into();
+                    self.stdin = Some(path);
+                }
             }
-        };
-        Ok((verb, [args, program, command.render_args(&self.host_dirs.path())].concat()))
-    }
-
-    fn ssh_fan(&self, hosts: &Hosts, verb: &str, args: &[String]) -> Outcome<Started> {
-        self.ssh_fan_with(&["--control-path", &self.control_path(), "--keep", "2m"], hosts, verb, args)
-    }
-
-    /// Runs a function of `host.sh` on a host that is not in the document, and returns its output, or why it failed.
-    pub(crate) fn ask_outsider(&mut self, host: &Hosts, function: &str) -> Outcome<Result<String, String>> {
-        let (verb, args) = self.fan_args(host, &Remote::host_script(function).timeout("1m"))?;
-        let reply = self.ssh_fan(host, verb, &args)?.wait()?;
-        Ok(reply.results()?.pop().map_or(Err(reply.messages), HostResult::into_output))
-    }
-
-    /// Logs in over new connections, and returns the results.
-    pub(crate) fn try_new_logins(&mut self, hosts: &Hosts) -> Outcome<Vec<HostResult>> {
-        let command = Remote::system("true").timeout("1m").fan_options(&["--retry", "1"]);
-        let (verb, args) = self.fan_args(hosts, &command)?;
-        // This directory has no socket. Without the option, the user's own shared connections would count.
-        let sharing = ["--control-path", &self.work.path("ssh-new")];
-        Ok(self.ssh_fan_with(&sharing, hosts, verb, &args)?.wait()?.results()?)
-    }
-
-    fn ssh_fan_with(&self, sharing: &[&str], hosts: &Hosts, verb: &str, args: &[String]) -> Outcome<Started> {
-        if hosts.is_empty() {
-            return Ok(Started::default());
+            _ => {}
         }
-
-        let program = words(&["ssh-fan", verb]);
-        let args = [&self.options.ssh_words(), args].concat();
-        self.trace(|| {
-            let inventory = words(&["inventory", "select", &self.selector(hosts), &self.document.path]);
-            [inventory, [&program[..], &args].concat()]
-                .map(|words| self.work.command_line(&words))
-                .join(" | ")
-        });
-
-        self.require_programs(&["ssh"])?;
-        let file = self.work.write_unique("hosts", &hosts.to_records()?)?;
-        let connection = [words(&["--hosts", &file]), words(sharing)].concat();
-        self.start_program(&[program, connection, args].concat(), None)
     }
 
-    pub(crate) fn control_path(&self) -> String {
-        self.work.path("ssh")
+    pub(crate) fn render_args(&self, run_dir: &str) -> Vec<String> {
+        self.args.iter().map(|arg| arg.render(run_dir)).collect()
+    }
+
+    /// Returns the name of one of Bareplane's commands with its arguments, for node-roll.
+    pub(crate) fn to_args(&self) -> Vec<Arg> {
+        self.commands.iter().take(1).map(|name| Arg::from(*name)).chain(self.args.iter().cloned()).collect()
     }
 }

@@ -1,11 +1,13 @@
 //! Single rules of the flows, with prepared responses of the commands.
 
+use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use super::hosts::Response;
 use super::site::Journal;
 use super::{DOCUMENT, Lab, change, finding};
 use crate::document::Document;
+use crate::flows::FlowName;
 use crate::options::{DrainArgs, Options};
 use crate::text::Renderer;
 
@@ -72,6 +74,20 @@ fn a_verb_or_an_option_makes_a_plan_and_the_last_value_counts() {
             (options.is_plan, options.file.to_str(), options.select.as_deref()),
             (is_plan, Some("f"), Some("b"))
         );
+    }
+}
+
+#[test]
+fn each_flow_has_a_summary_and_a_help_that_fits_80_columns() {
+    for flow in FlowName::value_variants() {
+        let name = flow.to_possible_value().unwrap().get_name().to_owned().leak();
+        let (mut command, _) = flow.manual(name);
+        command.clone().debug_assert();
+        assert!(!command.get_about().unwrap().to_string().is_empty());
+
+        let help = command.render_long_help().to_string();
+        assert!(help.contains("Exit status:") && help.contains("--ssh-config <FILE>"), "{help}");
+        assert!(help.lines().all(|line| line.chars().count() <= 80), "{help}");
     }
 }
 

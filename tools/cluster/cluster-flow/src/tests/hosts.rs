@@ -97,7 +97,7 @@ impl Response {
 /// Returns the value of `--name VALUE` or `--name=VALUE`.
 pub(super) fn option<'a>(words: &[&'a str], name: &str) -> Option<&'a str> {
     let attached = words.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
-    attached.or_else(|| words.windows(2).find(|pair| pair[0] == name).map(|pair| pair[1]))
+    attached.or_else(|| words.array_windows().find(|[word, _]| *word == name).map(|[_, value]| *value))
 }
 
 pub(super) fn settings_of(platform: &Platform) -> String {
@@ -511,7 +511,7 @@ impl Cluster {
             (_, Some((_, manifest))) if words.contains(&"kafkanodepool") => {
                 item_of(manifest, "KafkaNodePool")
             }
-            (_, Some((_, manifest))) if words.windows(2).any(|pair| pair == ["kafka", "main"]) => {
+            (_, Some((_, manifest))) if words.array_windows().any(|pair| *pair == ["kafka", "main"]) => {
                 item_of(manifest, "Kafka")
             }
             _ if words.contains(&"metadata.name=kube-root-ca.crt") => {

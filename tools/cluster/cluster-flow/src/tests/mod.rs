@@ -22,9 +22,10 @@ use self::hosts::Response;
 use self::site::Site;
 use crate::flows::FlowName;
 use crate::lock::{LockRequest, busy_error};
+use crate::outcome::{Outcome, Stop};
+use crate::pipe::Stream;
 use crate::reply::Reply;
-use crate::run::{Outcome, Stop};
-use crate::system::{Process, Stream, System, Terminal};
+use crate::system::{Process, System, Terminal};
 
 const DOCUMENT: &str = "version: 1
 cluster: {name: shop, kubernetes: '1.35.3', max_pods: 100, encryption: {key_generation: 1}}

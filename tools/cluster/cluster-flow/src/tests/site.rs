@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use cluster_records::rotation::KEYS_FILE;
 use platform::Platform;
+use records::host_files::FIREWALL_RULES;
 use serde_json::{Value, json};
 
 use super::finding;
@@ -195,13 +196,13 @@ impl Site {
         }
 
         let has_firewall = host.views.get("firewall").is_some_and(|view| !view.is_null());
-        let sections =
-            [host.files.contains_key(KEYS_FILE).then_some("rotation"), has_firewall.then_some("firewall")];
-        let sections = sections.map(Option::unwrap_or_default).join(" ");
+        let files =
+            [host.files.contains_key(KEYS_FILE).then_some(KEYS_FILE), has_firewall.then_some(FIREWALL_RULES)];
+        let files = files.map(Option::unwrap_or_default).join(" ");
         let record = match words {
             ["state", ..] => json!({"record": "node-state", "joined": host.kubelet.is_some(), "uid": 0,
                 "ca": host.files.get(CA).map_or("", String::as_str), "roll": self.journal.is_some(),
-                "sections": sections, "endpoint": host.endpoint, "flags": host.flags,
+                "files": files, "endpoint": host.endpoint, "flags": host.flags,
                 "machine": self.machines.get(name).unwrap_or(&own_machine)}),
             ["show", path] => return Response::text(host.files.get(*path).cloned().unwrap_or_default()),
             ["find_step", ..] => json!({"record": "node-step", "is_beside": true, "is_current": true}),

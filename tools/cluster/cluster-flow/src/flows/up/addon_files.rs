@@ -5,17 +5,18 @@ use std::path::Path;
 use std::rc::Rc;
 
 use platform::Addon;
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::catalog::Renderer;
 use super::sources::{Download, cluster_download};
 use super::{Up, images};
 use crate::hosts::Hosts;
-use crate::local::check_writable;
-use crate::options::option;
+use crate::outcome::{Outcome, Verb};
 use crate::part::Commands;
 use crate::remote::{Arg, HostFile, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
+use crate::work_dir::check_writable;
 
 /// An add-on that is ready to be installed or removed.
 pub(super) struct StagedAddon {
@@ -61,53 +62,60 @@ pub(super) fn stage(run: &mut Run, up: &Up, addons: &[Addon]) -> Outcome<Vec<Sta
         check_helm(run)?;
     }
 
-    let mut downloads = Vec::new();
-    if addons.iter().any(|addon| !addon.remove && is_remote(addon)) {
-        let is_writable = check_writable(&Path::new(&run.document.path).with_extension("lock")).is_ok();
-        if !is_writable {
-            run.report.message("the document's directory is read-only, so new add-ons are not pinned; run cluster-download on it");
-        }
-        let out = option("out", (run.is_plan() || !is_writable).then(|| run.work.path("addon-downloads")));
-        let (status, files) = cluster_download(run, "addons", &out)?;
-        // A wrong checksum is an error of the document.
-        run.findings.add_local_status(if status == 1 { 2 } else { status });
-        downloads = files;
+    let has_remote = addons.iter().any(|addon| !addon.remove && is_remote(addon));
+    let downloads = if has_remote { download(run)? } else { Vec::new() };
+
+    let mut staged = Vec::new();
+    for addon in addons {
+        staged.push(stage_one(run, up, addon, &downloads)?);
     }
-
-    let stage_one = |addon: &Addon| {
-        if !addon.remove && addon.has_redacted_value() {
-            run.add_local_problem(format!(
-                "add-on {}: a value is still `redacted:`; put the real one back",
-                addon.name
-            ));
-        }
-
-        let files = if addon.remove { None } else { Some(stage_files(run, addon, &downloads)?) };
-        if images::has_own_registries(run.platform()) && (run.is_plan() || !run.is_running()) {
-            look_up_images(run, addon, files.as_deref().unwrap_or_default())?;
-        }
-
-        Ok(StagedAddon {
-            name: addon.name.clone(),
-            namespace: addon.namespace.clone().unwrap_or_else(|| "default".into()),
-            timeout_s: addon.timeout_s,
-            files,
-            may_need_helm: addon.chart.is_some() || addon.remove,
-            deletable: up
-                .deletable
-                .iter()
-                .filter(|(name, _)| *name == addon.name)
-                .map(|(_, object)| object.clone())
-                .collect(),
-        })
-    };
-
-    let staged = addons.iter().map(stage_one).collect::<Outcome<Vec<_>>>()?;
 
     if up.comparison.is_some() && run.is_running() && !run.findings.has_local_failure() {
         check_all(run, &staged)?;
     }
     Ok(staged)
+}
+
+/// Downloads the remote add-ons. An apply pins them in the lock file beside the document.
+fn download(run: &mut Run) -> Outcome<Vec<Download>> {
+    let is_writable = check_writable(&Path::new(&run.document.path).with_extension("lock")).is_ok();
+    if !is_writable {
+        run.report.message("the document's directory is read-only, so new add-ons are not pinned; run cluster-download on it");
+    }
+
+    let mut options = Vec::new();
+    if run.is_plan() || !is_writable {
+        options.push(format!("--out={}", run.work.path("addon-downloads")));
+    }
+    let (status, files) = cluster_download(run, "addons", &options)?;
+
+    // A wrong checksum is an error of the document.
+    run.findings.add_local_status(if status == 1 { 2 } else { status });
+    Ok(files)
+}
+
+fn stage_one(run: &mut Run, up: &Up, addon: &Addon, downloads: &[Download]) -> Outcome<StagedAddon> {
+    if !addon.remove && addon.has_redacted_value() {
+        run.add_local_problem(format!(
+            "add-on {}: a value is still `redacted:`; put the real one back",
+            addon.name
+        ));
+    }
+
+    let files = if addon.remove { None } else { Some(stage_files(run, addon, downloads)?) };
+    if images::has_own_registries(run.platform()) && (run.is_plan() || !run.is_running()) {
+        look_up_images(run, addon, files.as_deref().unwrap_or_default())?;
+    }
+
+    let deletable = up.deletable.iter().filter(|(name, _)| *name == addon.name);
+    Ok(StagedAddon {
+        name: addon.name.clone(),
+        namespace: addon.namespace.clone().unwrap_or_else(|| "default".into()),
+        timeout_s: addon.timeout_s,
+        files,
+        may_need_helm: addon.chart.is_some() || addon.remove,
+        deletable: deletable.map(|(_, object)| object.clone()).collect(),
+    })
 }
 
 /// Tries the add-ons that change against the API server, before any part runs.
@@ -141,7 +149,10 @@ pub(super) fn converge_all(run: &mut Run, seed: &Hosts, addons: &[StagedAddon], 
             addon.provide(run, seed)?;
         }
     }
-    addons.iter().try_for_each(|addon| addon.converge_beside(run, seed, addons, verb))
+    for addon in addons {
+        addon.converge_beside(run, seed, addons, verb)?;
+    }
+    Ok(())
 }
 
 fn look_up_images(run: &mut Run, addon: &Addon, files: &[HostFile]) -> Outcome {
@@ -207,24 +218,18 @@ pub(super) fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) 
     let document = Rc::clone(&run.document);
     let renderer = Renderer { platform: &document.platform, addon };
     let prefix = format!("addons/{}", addon.name);
-    let path = match (
-        downloads.iter().find(|file| file.name == prefix),
-        addon.chart.as_ref().or(addon.manifest.as_ref()),
-    ) {
-        (Some(file), _) => file.path.clone(),
+    let path = if let Some(download) = downloads.iter().find(|file| file.name == prefix) {
+        download.path.clone()
+    } else if is_remote(addon) {
         // The download has failed.
-        (None, _) if is_remote(addon) => return Ok(Vec::new()),
-        (None, Some(path)) => document.resolve(path),
-        (None, None) => return stage_json(run, &format!("{prefix}.yaml"), renderer.manifest()),
+        return Ok(Vec::new());
+    } else if let Some(path) = addon.chart.as_ref().or(addon.manifest.as_ref()) {
+        document.resolve(path)
+    } else {
+        return stage_json(run, &format!("{prefix}.yaml"), renderer.manifest());
     };
 
-    let content = match read_source(run, addon, &path)? {
-        Ok(content) => content,
-        Err(problem) => {
-            run.add_local_problem(problem);
-            return Ok(Vec::new());
-        }
-    };
+    let Some(content) = read_source(run, addon, &path)? else { return Ok(Vec::new()) };
     if addon.chart.is_none() {
         return Ok(vec![run.stage(&format!("{prefix}.yaml"), content)?]);
     }
@@ -251,39 +256,67 @@ fn sorted(mut value: Value) -> Value {
     value
 }
 
-/// Returns the manifest or the packaged chart, or else why it is not the add-on that the document names.
-fn read_source(run: &mut Run, addon: &Addon, path: &str) -> Outcome<Result<Vec<u8>, String>> {
+/// Returns the manifest or the packaged chart. If it is not the add-on that the document names, that is a local problem.
+fn read_source(run: &mut Run, addon: &Addon, path: &str) -> Outcome<Option<Vec<u8>>> {
     let name = &addon.name;
-    let mut file = path.to_owned();
-    if Path::new(path).is_dir() {
-        let dir = run.work.create_dir(&format!("charts/{name}"))?;
-        let status = run.try_local(&["helm", "package", "--destination", &dir, "--", path])?.status;
-        let package = fs::read_dir(dir).ok().and_then(|mut files| files.next()?.ok()).filter(|_| status == 0);
-        let Some(package) = package else { return Ok(Err(format!("add-on {name} is not available"))) };
-        file = package.path().display().to_string();
-    }
+    let file = if Path::new(path).is_dir() { package_chart(run, name, path)? } else { Some(path.to_owned()) };
+    let Some(file) = file else {
+        run.add_local_problem(format!("add-on {name} is not available"));
+        return Ok(None);
+    };
 
     let content = match fs::read(&file) {
         Ok(content) => content,
-        Err(error) => return Ok(Err(format!("add-on {name} is not available: {file}: {error}"))),
+        Err(error) => {
+            run.add_local_problem(format!("add-on {name} is not available: {file}: {error}"));
+            return Ok(None);
+        }
     };
 
     if addon.chart.is_some()
         && let Some(version) = &addon.version
     {
-        let metadata = run.try_local(&["helm", "show", "chart", &file])?.text;
-        let found = &yaml::parse(&metadata).map_or_default(|tree| tree.value.to_json())["version"];
-        let found = found.as_str().map_or_else(|| found.to_string(), str::to_owned);
+        let found = chart_version(run, &file)?;
         if version.trim_start_matches('v') != found.trim_start_matches('v') {
-            return Ok(Err(format!("add-on {name}: the chart does not have the version {version}")));
+            run.add_local_problem(format!("add-on {name}: the chart does not have the version {version}"));
+            return Ok(None);
         }
     }
 
     let checksum = files::sha256_hex(&content);
     if addon.sha256.as_ref().is_some_and(|wanted| *wanted != checksum) {
-        return Ok(Err(format!("add-on {name}: its sha256 is {checksum}, not that of the document")));
+        run.add_local_problem(format!("add-on {name}: its sha256 is {checksum}, not that of the document"));
+        return Ok(None);
     }
-    Ok(Ok(content))
+    Ok(Some(content))
+}
+
+/// Packages the directory of a chart, and returns the file; `None` if helm fails.
+fn package_chart(run: &mut Run, name: &str, path: &str) -> Outcome<Option<String>> {
+    let dir = run.work.create_dir(&format!("charts/{name}"))?;
+    let reply = run.try_local(&["helm", "package", "--destination", &dir, "--", path])?;
+    if reply.status != 0 {
+        return Ok(None);
+    }
+
+    let package = fs::read_dir(dir).ok().and_then(|mut files| files.next()?.ok());
+    Ok(package.map(|package| package.path().display().to_string()))
+}
+
+fn chart_version(run: &mut Run, file: &str) -> Outcome<String> {
+    #[derive(Default, Deserialize)]
+    struct Chart {
+        /// YAML reads a version such as 1.2 as a number.
+        version: Value,
+    }
+
+    let reply = run.try_local(&["helm", "show", "chart", file])?;
+    let metadata = yaml::parse(&reply.text).map_or_default(|tree| tree.value.to_json());
+    let chart: Chart = serde_json::from_value(metadata).unwrap_or_default();
+    Ok(match chart.version {
+        Value::String(text) => text,
+        other => other.to_string(),
+    })
 }
 
 impl StagedAddon {

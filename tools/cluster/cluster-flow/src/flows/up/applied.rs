@@ -10,31 +10,16 @@ use platform::{KeyChange, Platform, SafeDefault, plain_key};
 use records::ChangeClass;
 use serde_json::Value;
 
-use super::parts::Selection;
+use super::parts::{Init, Join, Selection};
 use crate::hosts::Hosts;
 use crate::lock::operator;
+use crate::outcome::Outcome;
+use crate::part::ListedPart;
 use crate::remote::Remote;
-use crate::reply::Hosted;
-use crate::run::{Outcome, Run};
+use crate::reply::{HostResult, Hosted};
+use crate::run::Run;
 
 const MAX_CHANGES: usize = 1000;
-/// The parts that apply the keys with each prefix; the first match counts. Any other key takes a run of all parts.
-const PARTS_OF_KEYS: [(&str, &[&str]); 13] = [
-    // These have ports on the hosts.
-    ("addons[elastic]", &["nodes", "balancers", "addons"]),
-    ("addons[kafka]", &["nodes", "balancers", "addons"]),
-    ("addons[metallb]", &["nodes", "addons"]),
-    ("addons[traefik]", &["nodes", "balancers", "addons"]),
-    ("addons", &["addons"]),
-    ("cluster.backup", &["backup", "offsite"]),
-    ("firewall", &["nodes"]),
-    ("hardening", &["hardening"]),
-    ("image_updates", &["updates"]),
-    ("load_balancing.listeners", &["nodes", "balancers"]),
-    ("load_balancing.", &["balancers"]),
-    ("logging", &["logging"]),
-    ("monitoring.", &["monitoring"]),
-];
 
 #[derive(Default)]
 pub(super) struct Applied {
@@ -88,26 +73,31 @@ fn read_copies(run: &mut Run, planes: &Hosts) -> Outcome<Vec<Option<AppliedDocum
         Remote::host_script("show").arg(AppliedDocument::PATH).fan_options(&["--limit-output", "67108864"]);
     let mut copies = Vec::new();
     for result in run.fan_out(planes, &command)?.results()? {
-        let host = result.host.clone();
-        let copy = result.into_output().and_then(|output| {
-            // A login shell may print a banner first.
-            let line = output.lines().find(|line| line.starts_with('{'));
-            line.map(serde_json::from_str).transpose().map_err(|error| format!("{host}: {error}"))
-        });
-        copies.push(copy.unwrap_or_else(|reason| {
-            run.report.message(format!("a copy of the applied document is not read: {reason}"));
-            None
-        }));
+        match parse_copy(result) {
+            Ok(copy) => copies.push(copy),
+            Err(reason) => {
+                run.report.message(format!("a copy of the applied document is not read: {reason}"));
+                copies.push(None);
+            }
+        }
     }
 
     Ok(copies)
+}
+
+fn parse_copy(result: HostResult) -> Result<Option<AppliedDocument>, String> {
+    let host = result.host.clone();
+    let output = result.into_output()?;
+    // A login shell may print a banner first.
+    let Some(line) = output.lines().find(|line| line.starts_with('{')) else { return Ok(None) };
+    serde_json::from_str(line).map(Some).map_err(|error| format!("{host}: {error}"))
 }
 
 impl Applied {
     pub(super) fn read(run: &mut Run, parts: Option<String>) -> Outcome<Self> {
         let mut applied = Self { parts, ..Self::default() };
         let planes =
-            run.hosts().control_planes().filter(|host| host.has_joined() || host.has_remains_of("restore"));
+            run.hosts().control_planes().filter(|host| host.has_joined() || host.has_unfinished_restore());
         let copies = read_copies(run, &planes)?;
         applied.record = copies.iter().flatten().max_by_key(|copy| copy.serial).cloned();
         applied.is_incomplete = copies.iter().any(|copy| *copy != applied.record);
@@ -140,7 +130,9 @@ impl Applied {
             self.text = text;
         }
 
-        if let Some((before, after)) = self.platform.as_ref().zip(wanted.as_ref()) {
+        if let Some(before) = &self.platform
+            && let Some(after) = &wanted
+        {
             self.changes = platform::changes(before, after);
             // A swap of the addresses adds none.
             let has_same_addresses = before.all_vips().count() == after.all_vips().count()
@@ -214,20 +206,22 @@ impl Applied {
         // The document must name an add-on's removal, so no old copy causes it.
         let deletes_data = change.class == ChangeClass::DeletesData && change.item_of("addons").is_none();
 
-        let (check, why) = match undone {
-            Some(old) if old.by != operator() => (
-                "taken-back",
-                format!(
-                    "this document takes back the change of {key} that {} applied at {}",
-                    old.by, old.time
-                ),
-            ),
-            _ if deletes_data => ("deletes-data", format!("this change of {key} deletes data")),
-            _ if change.removes_protection() => {
-                ("removes-protection", format!("this change of {key} removes a protection"))
-            }
-            _ => return,
+        let (check, why) = if let Some(old) = undone
+            && old.by != operator()
+        {
+            let why = format!(
+                "this document takes back the change of {key} that {} applied at {}",
+                old.by, old.time
+            );
+            ("taken-back", why)
+        } else if deletes_data {
+            ("deletes-data", format!("this change of {key} deletes data"))
+        } else if change.removes_protection() {
+            ("removes-protection", format!("this change of {key} removes a protection"))
+        } else {
+            return;
         };
+
         let fix = "if your copy is out of date, update it; `etcd-check applied` on a control plane prints the cluster's";
         run.add_danger(&plain_key(key), run.finding(&run.cluster(), check, why, fix));
     }
@@ -242,7 +236,7 @@ impl Applied {
         if name.is_empty() || run.report.change_count == self.recorded_count {
             return Ok(());
         }
-        self.has_set_up_nodes |= ["init", "join"].contains(&name);
+        self.has_set_up_nodes |= name == Init.title() || name == Join.title();
         self.write(run, |record| record.last_part = Some(name.to_owned()))
     }
 
@@ -250,22 +244,22 @@ impl Applied {
     pub(super) fn finish(&mut self, run: &mut Run, selection: &Selection) -> Outcome {
         let has_all_hosts = run.selected().len() == run.inventory.len();
         let has_all_parts = selection.has_all();
-        let is_applied = |change: &AppliedChange| {
-            let parts = PARTS_OF_KEYS.iter().find(|(prefix, _)| change.key.starts_with(prefix));
-            has_all_hosts
-                && parts.map_or(has_all_parts, |(_, parts)| parts.iter().all(|name| selection.has_name(name)))
-        };
+
         let complete = |record: &mut AppliedDocument| {
             record.is_finished = true;
             record.is_confirmed |= has_all_hosts && has_all_parts;
             for change in &mut record.changes {
-                change.is_pending &= !is_applied(change);
+                if has_all_hosts && selection.applies_key(&change.key) {
+                    change.is_pending = false;
+                }
             }
         };
 
         let mut completed = self.record.clone();
-        if let Some((record, text)) = completed.as_mut().zip(self.text.clone()) {
-            record.document = text;
+        if let Some(record) = &mut completed
+            && let Some(text) = &self.text
+        {
+            record.document.clone_from(text);
             record.held_defaults = Some(held_keys(run));
             record.lock = read_lock_file(run);
             complete(record);
@@ -289,46 +283,46 @@ impl Applied {
 
         let mut record = self.record.clone().unwrap_or_default();
         if self.started_at.is_none() {
-            let by = operator();
-            let time = run.history.time.clone();
-            record.changes.extend(self.changes.iter().map(|change| AppliedChange {
-                key: change.key.clone(),
-                class: change.class,
-                before_sha256: digest(&change.before),
-                by: by.clone(),
-                time: time.clone(),
-                is_pending: true,
-            }));
-
-            record.changes.drain(..record.changes.len().saturating_sub(MAX_CHANGES));
-            self.started_at = Some(time.clone());
-            let select = run.options.select.clone();
-            let parts = self.parts.clone();
-
-            record = AppliedDocument {
-                document: text,
-                held_defaults: Some(held_keys(run)),
-                by,
-                time,
-                select,
-                parts,
-                last_part: None,
-                is_finished: false,
-                ..record
-            };
+            self.start_record(run, &mut record, text);
         }
-
-        (record.version, record.serial, record.lock) =
-            (AppliedDocument::VERSION, record.serial + 1, read_lock_file(run));
+        record.version = AppliedDocument::VERSION;
+        record.serial += 1;
+        record.lock = read_lock_file(run);
         edit(&mut record);
 
-        let file = run
-            .work
-            .write("applied.json", serde_json::to_string(&record).invalid("recording the run")? + "\n")?;
+        let json = serde_json::to_string(&record).invalid("recording the run")?;
+        let file = run.work.write("applied.json", json + "\n")?;
         self.record = Some(record);
-        self.is_incomplete = !leave_record(run, &planes, file, AppliedDocument::PATH)?;
+
+        let is_everywhere = leave_record(run, &planes, file, AppliedDocument::PATH)?;
+        self.is_incomplete = !is_everywhere;
         self.recorded_count = run.report.change_count;
         Ok(())
+    }
+
+    /// Makes the record that of this run, whose changes are pending.
+    fn start_record(&mut self, run: &Run, record: &mut AppliedDocument, document: String) {
+        let by = operator();
+        let time = run.history.time.clone();
+        record.changes.extend(self.changes.iter().map(|change| AppliedChange {
+            key: change.key.clone(),
+            class: change.class,
+            before_sha256: digest(&change.before),
+            by: by.clone(),
+            time: time.clone(),
+            is_pending: true,
+        }));
+        record.changes.drain(..record.changes.len().saturating_sub(MAX_CHANGES));
+        self.started_at = Some(time.clone());
+
+        record.document = document;
+        record.held_defaults = Some(held_keys(run));
+        record.by = by;
+        record.time = time;
+        record.select.clone_from(&run.options.select);
+        record.parts.clone_from(&self.parts);
+        record.last_part = None;
+        record.is_finished = false;
     }
 }
 

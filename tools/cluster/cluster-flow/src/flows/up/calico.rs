@@ -6,10 +6,11 @@ use records::{Change, Status};
 
 use super::Up;
 use super::parts::{Network, Upgrade};
-use crate::local::words;
+use crate::options::words;
+use crate::outcome::Outcome;
 use crate::remote::Remote;
 use crate::reply::{Hosted, Reply};
-use crate::run::{Outcome, Run};
+use crate::run::Run;
 
 /// The columns of `kubectl get pods,daemonsets` that [`Workload::parse`] reads.
 const COLUMNS: &str = "custom-columns=KIND:.kind,NAMESPACE:.metadata.namespace,NAME:.metadata.name,\
@@ -62,7 +63,10 @@ impl Calico {
 
 /// Returns the document's version, unless the skipped check `calico` leaves Calico to the user.
 pub(super) fn managed_version(run: &Run) -> Option<String> {
-    run.platform().cluster.cni.as_ref().filter(|_| !run.skips_check("calico")).map(|cni| cni.calico.clone())
+    if run.skips_check("calico") {
+        return None;
+    }
+    run.platform().cluster.cni.as_ref().map(|cni| cni.calico.clone())
 }
 
 fn is_compared(run: &Run, up: &Up) -> bool {
@@ -115,24 +119,25 @@ pub(super) fn compare_versions(run: &mut Run, up: &mut Up) -> Outcome<Vec<Hosted
     }
 
     let reply = read_versions(run, up)?;
-    let mut findings = reply.findings()?;
+    let findings = reply.findings()?;
     let changes = reply.changes()?;
-    findings.retain(|finding| finding.status != Status::Pass);
 
-    if up.sources.calico.path().is_none() {
-        for mut finding in findings.extract_if(.., |finding| finding.check == "manifest") {
+    let has_manifest = up.sources.calico.path().is_some();
+    // A warning that no run can resolve is printed only while a version changes.
+    let shows_warnings = !run.is_running() || !up.upgrading.is_empty() || !changes.is_empty();
+    for mut finding in findings.into_iter().filter(|finding| finding.status != Status::Pass) {
+        if !has_manifest && finding.check == "manifest" {
             finding.fix = Some("give its manifest with cluster.cni.manifest or --calico".into());
             run.findings.differences.push(finding);
+            continue;
         }
-        findings.retain(|finding| finding.status == Status::Warn);
+
+        let counts = if finding.status == Status::Warn { shows_warnings } else { has_manifest };
+        if counts {
+            run.forbid_failures(vec![finding]);
+        }
     }
 
-    // A warning that no run can resolve is printed only while a version changes.
-    if run.is_running() && up.upgrading.is_empty() && changes.is_empty() {
-        findings.retain(|finding| finding.status != Status::Warn);
-    }
-
-    run.forbid_failures(findings);
     if !changes.is_empty() {
         check_dead_nodes(run, &up.calico);
     }
@@ -183,13 +188,8 @@ pub(super) fn compare_pools(run: &mut Run, up: &mut Up) -> Outcome {
         }
     };
 
-    let reply = run.local(&[
-        "calico-cidr",
-        "check",
-        "--pools",
-        &run.work.write("pools.json", pools)?,
-        &run.local_path(manifest),
-    ])?;
+    let pools = run.work.write("pools.json", pools)?;
+    let reply = run.local(&["calico-cidr", "check", "--pools", &pools, &run.local_path(manifest)])?;
 
     up.calico.has_compared_pools = true;
     for mut finding in reply.findings()?.into_iter().filter(|finding| finding.check == "no-effect") {
@@ -207,7 +207,7 @@ pub(super) fn await_rollout(run: &mut Run, up: &mut Up) -> Outcome {
     while read_versions(run, up)?.status != 0 || up.calico.daemon_sets().next().is_none() {
         if up.calico.workloads.is_some() && up.calico.workloads != previous {
             advanced_at = run.system.now();
-            previous = up.calico.workloads.clone();
+            previous.clone_from(&up.calico.workloads);
         } else if run.system.now() >= advanced_at + STALL_TIMEOUT {
             return run.refuse(
                 3,

@@ -5,8 +5,10 @@ use super::parts::{Packages, Reconfigure, Repositories, Runtime, Upgrade, Verify
 use super::sources::minor;
 use super::{Up, calico, kubeadm};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Verb};
+use crate::reply::HostFinding;
+use crate::run::Run;
 
 pub(super) struct Comparison {
     /// The name of a roll that an earlier run has left unfinished.
@@ -16,7 +18,8 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
-    /// Adds the differences to the run's findings. Returns `None` if a login is missing, or no part needs them.
+    /// Adds the differences to the run's findings, or to the drift.
+    /// Returns `None` if a login is missing, or no part needs them.
     pub(super) fn make(run: &mut Run, up: &mut Up) -> Outcome<Option<Self>> {
         if !run.has_logins() || run.seed().is_empty() || up.selection.has_only(&[&Verify]) {
             return Ok(None);
@@ -29,20 +32,25 @@ impl Comparison {
         run.findings.differences.extend(versions.findings()?);
         compare_joining_versions(run);
         if !run.hosts().joined().is_empty() && !up.selection.has_only(&[&Repositories, &Packages]) {
-            compare_settings(run, up, &run.selected().joined())?;
+            let findings = compare_settings(run, up, &run.selected().joined())?;
+            up.drift.add_settings(findings);
             calico::compare_pools(run, up)?;
         }
 
         let may_roll =
             run.is_running() && (up.selects(&Upgrade) || up.selects(&Runtime) || up.selects(&Reconfigure));
-        let status = if may_roll && run.may_have_unfinished_roll() { run.unfinished_roll("")? } else { None };
-        let (unfinished_roll, out_of_service) =
-            status.map_or_default(|status| (status.name, status.out_of_service));
-        Ok(Some(Self { unfinished_roll, out_of_service }))
+        if may_roll
+            && run.may_have_unfinished_roll()
+            && let Some(status) = run.unfinished_roll("")?
+        {
+            return Ok(Some(Self { unfinished_roll: status.name, out_of_service: status.out_of_service }));
+        }
+        Ok(Some(Self { unfinished_roll: None, out_of_service: Vec::new() }))
     }
 }
 
-pub(super) fn compare_settings(run: &mut Run, up: &Up, nodes: &Hosts) -> Outcome {
+/// Returns the differences between these nodes and the documents.
+pub(super) fn compare_settings(run: &mut Run, up: &Up, nodes: &Hosts) -> Outcome<Vec<HostFinding>> {
     run.send(nodes, up.kubeadm.files())?;
     let plan = |name| {
         Remote::command(name, Verb::Plan)
@@ -51,12 +59,10 @@ pub(super) fn compare_settings(run: &mut Run, up: &Up, nodes: &Hosts) -> Outcome
     };
     let of_planes = run.start_on(&nodes.control_planes(), &plan("kubeadm-init"))?;
     let of_workers = run.start_on(&nodes.workers(), &plan("kubeadm-join"))?;
-    for call in [of_planes, of_workers] {
-        let reply = run.finish_query(call)?;
-        run.findings.differences.extend(reply.findings()?);
-    }
 
-    Ok(())
+    let mut findings = run.finish_query(of_planes)?.findings()?;
+    findings.extend(run.finish_query(of_workers)?.findings()?);
+    Ok(findings)
 }
 
 /// A node may not join with a newer minor version than a running control plane has.

@@ -4,9 +4,11 @@
 //! it. One that could cause an outage stops the run until the document names it.
 
 use platform::{ApiServer, Platform, SafeDefault};
+use records::host_files::FIREWALL_RULES;
 
 use super::parts::{NodePreparation, Reconfigure, Renewal, Selection};
 use crate::hosts::Host;
+use crate::remote::ENCRYPTION_KEYS;
 use crate::run::Run;
 
 /// The way in which a default shows in a flag of a running control plane.
@@ -20,9 +22,7 @@ fn flag_of(default: SafeDefault) -> Option<Flag> {
     let pod_security = format!("{}/{}", ApiServer::FILES_DIR, ApiServer::POD_SECURITY_FILE);
     let (name, value) = match default {
         SafeDefault::Audit => ("apiserver--audit-policy-file", "/etc/kubernetes/audit/policy.yaml"),
-        SafeDefault::Encryption => {
-            ("apiserver--encryption-provider-config", "/etc/kubernetes/pki/encryption.yaml")
-        }
+        SafeDefault::Encryption => ("apiserver--encryption-provider-config", ENCRYPTION_KEYS),
         SafeDefault::KubeletCertificates => {
             ("apiserver--kubelet-certificate-authority", "/etc/kubernetes/pki/ca.crt")
         }
@@ -42,14 +42,17 @@ fn is_present(run: &Run, applied: Option<&Platform>, default: SafeDefault) -> bo
     let planes = run.hosts().control_planes();
     if default == SafeDefault::Encryption && !run.is_running() {
         // Without the backup's keys, its Secrets are plain, and new keys could not read them.
-        return planes.iter().any(|host| host.has_remains_of("keys"));
+        return planes.iter().any(|host| host.has_file(ENCRYPTION_KEYS));
     }
     if applied.is_some_and(|platform| default.is_on(platform)) {
         return true;
     }
 
     let Some(flag) = flag_of(default) else {
-        return run.has_remains_of(if default == SafeDefault::Firewall { "firewall" } else { "renewal" });
+        if default == SafeDefault::Firewall {
+            return run.any_host(|host| host.has_file(FIREWALL_RULES));
+        }
+        return Renewal::is_installed(run);
     };
 
     // Groups that are new have no bindings that a prefix could break.
@@ -82,15 +85,19 @@ fn risk(run: &Run, default: SafeDefault) -> Option<String> {
         return Some(format!("it would replace the API server's {path}"));
     }
 
+    let is_single = planes.len() <= 1;
     let risk = match default {
         SafeDefault::PodSecurity => "it refuses privileged pods, also those of a job that does not run now",
         SafeDefault::TokenExpiry => "a pod that reads its token only once is refused after an hour",
         SafeDefault::GroupsPrefix => "the bindings of the provider's groups need the prefix",
         SafeDefault::Firewall => "it closes the ports that no role needs",
-        _ if planes.len() > 1 => return None,
-        SafeDefault::Renewal => "each renewal interrupts the only API server",
-        _ if run.options.allow_downtime => return None,
-        _ => "it restarts the only control plane, which needs --allow-downtime",
+        SafeDefault::Renewal if is_single => "each renewal interrupts the only API server",
+        _ => {
+            if !is_single || run.options.allow_downtime {
+                return None;
+            }
+            "it restarts the only control plane, which needs --allow-downtime"
+        }
     };
     Some(risk.to_owned())
 }
@@ -105,7 +112,7 @@ fn line(default: SafeDefault, value: &str) -> String {
 
 /// Holds back the defaults that this run cannot bring, and refuses it for those that could cause an outage.
 pub(super) fn settle(run: &mut Run, selection: &Selection, applied: Option<&Platform>) -> cli::Result<()> {
-    let is_restored = run.seed().iter().any(|host| host.has_remains_of("restore"));
+    let is_restored = run.seed().iter().any(Host::has_unfinished_restore);
     if !run.is_running() && !is_restored {
         return Ok(());
     }

@@ -6,9 +6,10 @@ use platform::Role;
 use records::HostEntry;
 
 use super::Up;
-use super::impossible::get;
+use crate::flows::api;
 use crate::hosts::Hosts;
-use crate::run::{Outcome, Run};
+use crate::outcome::Outcome;
+use crate::run::Run;
 
 pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
     let Some(mut former) = up.applied.platform.clone() else { return Ok(()) };
@@ -29,7 +30,7 @@ pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
 fn check_host(run: &mut Run, entry: &HostEntry) -> Outcome {
     let name = &entry.name;
     let mut leftovers = Vec::new();
-    if get(run, "default", "node", name)?.is_some() {
+    if api::get::<api::Node>(run, "default", "node", name)?.is_some() {
         leftovers.push("its Node".to_owned());
     }
 
@@ -38,17 +39,17 @@ fn check_host(run: &mut Run, entry: &HostEntry) -> Outcome {
     let is_balancer = entry.roles.iter().any(|role| role == Role::Lb.name());
     if !has_successor {
         match run.ask_outsider(&Hosts::of_entry(entry.clone()), "leftovers")? {
-            Ok(output) => {
+            Some(output) => {
                 leftovers.extend(
                     output.lines().filter_map(|line| line.strip_prefix("leftover: ")).map(str::to_owned),
                 );
             }
-            Err(_) if is_balancer => {
+            None if is_balancer => {
                 let why = "this balancer does not answer; if it returns, its keepalived may claim the virtual address";
                 let finding = run.finding(name, "host-remains", why, "make sure that it stays off");
                 run.add_danger(&format!("hosts.{name}"), finding);
             }
-            Err(_) => {}
+            None => {}
         }
     }
 

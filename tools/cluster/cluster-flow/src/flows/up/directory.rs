@@ -11,7 +11,8 @@ use platform::Platform;
 
 use super::applied::leave_record;
 use crate::hosts::Hosts;
-use crate::run::{Outcome, Run};
+use crate::outcome::Outcome;
+use crate::run::Run;
 
 /// With its encoding, that stays below the limit for a file of a backup.
 const MAX_BYTES: usize = 40 << 20;

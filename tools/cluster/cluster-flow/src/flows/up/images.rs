@@ -7,10 +7,10 @@ use std::net::IpAddr;
 use platform::{Login, Platform};
 use serde_json::Value;
 
-use super::servers::error_code;
-use crate::local::words;
-use crate::options::option;
-use crate::run::{Outcome, Run};
+use super::servers::{self, Failure};
+use crate::options::{option, words};
+use crate::outcome::Outcome;
+use crate::run::Run;
 
 /// Returns the images of Kubernetes whose tags follow from the document.
 pub(super) fn of_kubernetes(platform: &Platform) -> BTreeSet<String> {
@@ -78,58 +78,70 @@ pub(super) fn look_up_own(run: &mut Run, origin: &str, images: &BTreeSet<String>
 
 /// Warns if an image is missing, and refuses a wrong login. Returns whether further images can be looked up.
 pub(super) fn look_up(run: &mut Run, origin: &str, image: &str) -> Outcome<bool> {
-    let registry = registry_of(image);
-    let mirror = first_mirror(run.platform(), registry)
-        .filter(|_| !own_registries(run.platform()).any(|own| own == registry));
-    let (scheme, location) =
-        mirror.as_deref().and_then(|url| url.split_once("://")).unwrap_or(("", registry));
-    let server = location.split('/').next().unwrap_or_default();
-    let (login_key, login) = login_of(run.platform(), server);
-    let credentials = login.user.as_ref().zip(login.secret());
+    let lookup = Lookup::new(run.platform(), image);
+    let Some(failure) = servers::probe(run, &[], &lookup.command)? else { return Ok(true) };
 
-    // Like containerd, expect no TLS on loopback.
-    let is_loopback = |(host, _): (&str, u16)| {
-        host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
-    };
-    let is_plain = scheme == "http"
-        || (mirror.is_none()
-            && login.ca_file.is_none()
-            && platform::host_and_port(server).is_some_and(is_loopback));
-    let has_tag = image.rsplit('/').next().is_some_and(|name| name.contains(':'));
-    let command = [
-        words(&["tag-watch", "--strategy=digest", "--timeout=10s", "--tries=1"]),
-        option(
-            "registry-mirror",
-            mirror
-                .as_ref()
-                .map(|_| format!("{registry}={}", location.trim_end_matches('/').replacen("/v2", "", 1))),
-        ),
-        option("login", credentials.map(|(user, secret)| format!("{user}@{server}={secret}"))),
-        option("ca-file", login.ca_file.clone()),
-        option("plain-http", is_plain.then_some(server)),
-        vec!["--".to_owned(), if has_tag { image.to_owned() } else { format!("{image}:latest") }],
-    ];
-
-    let code = error_code(run, &[], &command.concat())?;
-    match code.as_deref() {
-        None => {}
-        Some("not_found" | "no_match") => {
-            run.warn(
-                server,
-                "image",
-                format!("it has no image {image}"),
-                format!("build and push it, or correct {origin}"),
-            );
+    match failure {
+        Failure::NotFound => {
+            let fix = format!("build and push it, or correct {origin}");
+            run.warn(&lookup.server, "image", format!("it has no image {image}"), fix);
+            return Ok(true);
         }
-        Some("auth") if credentials.is_some() => {
-            let finding =
-                run.finding(server, "server-login", "it refuses the login", format!("correct {login_key}"));
-            run.add_danger(login_key, finding);
+        Failure::Auth if lookup.has_credentials => {
+            let fix = format!("correct {}", lookup.login_key);
+            let finding = run.finding(&lookup.server, "server-login", "it refuses the login", fix);
+            run.add_danger(lookup.login_key, finding);
         }
-        Some(reason) => run.report.message(format!("{origin} is not checked: {reason}")),
+        Failure::Auth => run.report.message(format!("{origin} is not checked: auth")),
+        Failure::Other(reason) => run.report.message(format!("{origin} is not checked: {reason}")),
     }
+    Ok(false)
+}
 
-    Ok(matches!(code.as_deref(), None | Some("not_found" | "no_match")))
+/// A call of tag-watch that asks for an image where the nodes will pull it.
+struct Lookup {
+    command: Vec<String>,
+    server: String,
+    /// The document's key that has the login to the server.
+    login_key: &'static str,
+    has_credentials: bool,
+}
+
+impl Lookup {
+    fn new(platform: &Platform, image: &str) -> Self {
+        let registry = registry_of(image);
+        let is_own = own_registries(platform).any(|own| own == registry);
+        let mirror = if is_own { None } else { first_mirror(platform, registry) };
+        let (scheme, location) =
+            mirror.as_deref().and_then(|url| url.split_once("://")).unwrap_or(("", registry));
+        let server = location.split('/').next().unwrap_or_default();
+        let (login_key, login) = login_of(platform, server);
+        let credentials = login.user.as_ref().zip(login.secret());
+
+        let mut command = words(&["tag-watch", "--strategy=digest", "--timeout=10s", "--tries=1"]);
+        if mirror.is_some() {
+            let location = location.trim_end_matches('/').replacen("/v2", "", 1);
+            command.push(format!("--registry-mirror={registry}={location}"));
+        }
+        if let Some((user, secret)) = credentials {
+            command.push(format!("--login={user}@{server}={secret}"));
+        }
+        command.extend(option("ca-file", login.ca_file.as_ref()));
+        // Like containerd, expect no TLS on loopback.
+        if scheme == "http" || (mirror.is_none() && login.ca_file.is_none() && is_loopback(server)) {
+            command.push(format!("--plain-http={server}"));
+        }
+
+        let has_tag = image.rsplit('/').next().is_some_and(|name| name.contains(':'));
+        command.push("--".to_owned());
+        command.push(if has_tag { image.to_owned() } else { format!("{image}:latest") });
+        Self { command, server: server.to_owned(), login_key, has_credentials: credentials.is_some() }
+    }
+}
+
+fn is_loopback(server: &str) -> bool {
+    let Some((host, _)) = platform::host_and_port(server) else { return false };
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 pub(super) fn registry_of(image: &str) -> &str {

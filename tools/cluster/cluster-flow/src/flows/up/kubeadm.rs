@@ -73,8 +73,11 @@ impl Kubeadm {
     }
 
     /// Returns `--` and the arguments for kubeadm, if there are any.
-    pub(super) fn trailing_args(&self) -> impl Iterator<Item = &str> {
-        self.passed_on.first().map(|_| "--").into_iter().chain(self.passed_on.iter().map(String::as_str))
+    pub(super) fn trailing_args(&self) -> Vec<String> {
+        if self.passed_on.is_empty() {
+            return Vec::new();
+        }
+        [&["--".to_owned()], &self.passed_on[..]].concat()
     }
 }
 

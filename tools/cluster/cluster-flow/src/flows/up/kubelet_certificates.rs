@@ -9,9 +9,11 @@ use cli::Context;
 use platform::KubeletCertificates;
 use records::Change;
 
+use super::parts::Approver;
+use crate::outcome::Outcome;
 use crate::remote::{HostFile, Remote};
 use crate::reply::Hosted;
-use crate::run::{Outcome, Run};
+use crate::run::Run;
 
 const CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet-server-current.pem";
 const APPROVAL_TIMEOUT: Duration = Duration::from_mins(2);
@@ -26,7 +28,7 @@ pub(super) fn prepare(
     let changes_setting =
         |name| changes.iter().any(|change| change.diff.as_ref().is_some_and(|diff| diff.contains(name)));
     let is_verified = run.platform().cluster.kubelet_certificates == Some(KubeletCertificates::Verified);
-    if !(is_verified || run.has_remains_of("approver")) || !changes_setting("kubelet-certificate-authority") {
+    if !(is_verified || Approver::is_installed(run)) || !changes_setting("kubelet-certificate-authority") {
         return Ok(());
     }
 

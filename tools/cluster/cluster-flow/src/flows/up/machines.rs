@@ -2,15 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use platform::Role;
-use serde_json::Value;
+use cli::Context;
+use platform::{Platform, Role};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 use super::Up;
 use super::parts::{Init, Join};
 use super::sources::minor;
 use crate::hosts::Host;
+use crate::outcome::Outcome;
 use crate::remote::Remote;
-use crate::run::{Outcome, Run};
+use crate::run::Run;
 
 /// Prints a line `NAME VALUE` for each fact. Containers show the product UUID of their host.
 const SURVEY: &str = r#"PATH=$PATH:/usr/sbin:/sbin
@@ -48,6 +51,33 @@ impl Facts {
     fn number(&self, name: &str) -> Option<u64> {
         self.get(name)?.split(' ').next()?.parse().ok()
     }
+
+    fn routes(&self, name: &str) -> Vec<Route> {
+        self.get(name).and_then(|list| serde_json::from_str(list).ok()).unwrap_or_default()
+    }
+}
+
+/// An entry of `ip -json route`.
+#[derive(Serialize, Deserialize)]
+struct Route {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dst: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gateway: Option<String>,
+    /// net-plan gets these too.
+    #[serde(flatten)]
+    other_fields: Map<String, Value>,
+}
+
+impl Route {
+    fn leads_to(&self, destination: &str) -> bool {
+        self.dst.as_deref() == Some(destination)
+    }
+
+    fn is_through_host(&self, platform: &Platform) -> bool {
+        let gateway = self.gateway.as_ref().and_then(|address| address.parse().ok());
+        platform.hosts.iter().flat_map(platform::Host::addresses).any(|address| Some(address) == gateway)
+    }
 }
 
 pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
@@ -73,20 +103,26 @@ pub(super) fn check(run: &mut Run, up: &Up) -> Outcome {
     }
 
     for (identity, fix) in IDENTITIES {
-        let mut owners = BTreeMap::new();
-        for (name, facts) in &machines {
-            if let Some(twin) = facts.get(identity).and_then(|value| owners.insert(value, name)) {
-                let why = format!("it has the {identity} of {twin}, but each node needs its own");
-                if new_nodes.names().any(|new| new == name || new == twin) {
-                    run.add_danger(identity, run.finding(name, identity, why, fix));
-                } else {
-                    run.warn(name, identity, why, fix);
-                }
-            }
+        check_identity(run, &machines, identity, fix);
+    }
+    Ok(())
+}
+
+/// Names the machines that share this identity. That is a danger if one of the two is to join.
+fn check_identity(run: &mut Run, machines: &BTreeMap<String, Facts>, identity: &str, fix: &str) {
+    let new_nodes = run.selected().new_nodes();
+    let mut owners = BTreeMap::new();
+    for (name, facts) in machines {
+        let Some(value) = facts.get(identity) else { continue };
+        let Some(twin) = owners.insert(value, name) else { continue };
+
+        let why = format!("it has the {identity} of {twin}, but each node needs its own");
+        if new_nodes.names().any(|new| new == name || new == twin) {
+            run.add_danger(identity, run.finding(name, identity, why, fix));
+        } else {
+            run.warn(name, identity, why, fix);
         }
     }
-
-    Ok(())
 }
 
 fn check_processor(run: &mut Run, host: &Host, facts: &Facts) {
@@ -137,34 +173,25 @@ fn check_size(run: &mut Run, up: &Up, host: &Host, facts: &Facts) {
 
 /// Names the host's routes into the networks of pods and services. Those through a node belong to the pod network.
 fn check_routes(run: &mut Run, host: &Host, facts: &Facts) -> Outcome {
-    let lists = ["routes4", "routes6"].map(|name| serde_json::from_str::<Vec<Value>>(facts.get(name)?).ok());
-    let is_through_node = |route: &Value| {
-        let gateway = route["gateway"].as_str().and_then(|address| address.parse().ok());
-        run.platform()
-            .hosts
-            .iter()
-            .flat_map(platform::Host::addresses)
-            .any(|address| Some(address) == gateway)
-    };
-
-    let mut routes = Vec::new();
     let network = &run.platform().network;
-    for (list, services) in lists.into_iter().zip([network.service_cidr, network.service_cidr6]) {
-        let mut list = list.unwrap_or_default();
+    let mut routes = Vec::new();
+    for (name, services) in [("routes4", network.service_cidr), ("routes6", network.service_cidr6)] {
+        let mut list = facts.routes(name);
         // The kernel looks for a route before kube-proxy's rules see a packet. So a host without a default route
         // needs one for the services.
-        let has_default_route = list.iter().any(|route| route["dst"] == "default");
+        let has_default_route = list.iter().any(|route| route.leads_to("default"));
         if !has_default_route && let Some(services) = services {
-            list.retain(|route| route["dst"] != services.to_string());
+            list.retain(|route| !route.leads_to(&services.to_string()));
         }
-        routes.extend(list.into_iter().filter(|route| !is_through_node(route)));
+        routes.extend(list.into_iter().filter(|route| !route.is_through_host(run.platform())));
     }
 
     if routes.is_empty() {
         return Ok(());
     }
 
-    let file = run.work.write("routes.json", Value::from(routes).to_string())?;
+    let routes = serde_json::to_string(&routes).invalid("printing the routes")?;
+    let file = run.work.write("routes.json", routes)?;
     let command = ["net-plan", "check", "--routes", &file, &run.work.verbatim_copy()];
     let reply = run.local_silently(&command, None)?;
     if reply.status > 1 {

@@ -6,7 +6,8 @@ use platform::{Platform, Role};
 use super::sources::cluster_download;
 use super::{addon_files, images};
 use crate::options::option;
-use crate::run::{Outcome, Run};
+use crate::outcome::Outcome;
+use crate::run::Run;
 
 fn artifact(
     kind: ArtifactKind,
@@ -63,9 +64,9 @@ fn packages(platform: &Platform) -> Vec<Artifact> {
         (platform.monitoring.is_some(), "curl zabbix-agent", "monitoring"),
         (platform.host_image.is_some(), platform::install::IMAGE_PACKAGES, "host_image"),
     ] {
-        list.extend(
-            names.split(' ').filter(|_| is_needed).map(|name| package(name, None, "distribution", key)),
-        );
+        if is_needed {
+            list.extend(names.split(' ').map(|name| package(name, None, "distribution", key)));
+        }
     }
 
     list.extend(

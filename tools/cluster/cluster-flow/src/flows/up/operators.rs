@@ -1,16 +1,15 @@
 //! Keeps the operators of the catalog from doing more, or less, than the plan shows.
 
 use platform::{Addon, KeyChange, plain_key};
-use serde_json::Value;
 
 use super::Up;
-use super::impossible::{get, get_json};
+use crate::flows::api::{self, Kafka, StorageClass};
+use crate::outcome::Outcome;
 use crate::remote::Remote;
-use crate::run::{Outcome, Run};
+use crate::run::Run;
 
 /// A release of Strimzi, and the Kafka that it installs by default.
 const DEFAULT_KAFKA: (&str, &str) = ("1.2.0", "4.3.1");
-const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// Whether the API answers that there is no Kafka, or no such kind.
 fn lacks_kafka(run: &mut Run, namespace: &str) -> Outcome<bool> {
@@ -39,7 +38,7 @@ pub(super) fn pin_kafka(run: &mut Run, up: &Up, addons: &mut [Addon]) -> Outcome
 
     let namespace = addon.namespace.as_deref().unwrap_or("default");
     let running = if up.comparison.is_some() && run.is_running() {
-        get(run, namespace, "kafka", "main")?
+        api::get::<Kafka>(run, namespace, "kafka", "main")?
     } else {
         None
     };
@@ -53,10 +52,12 @@ pub(super) fn pin_kafka(run: &mut Run, up: &Up, addons: &mut [Addon]) -> Outcome
         return Ok(());
     };
 
-    let pinned = kafka["spec"]["kafka"]["version"].as_str();
-    addon.version = pinned.or(kafka["status"]["kafkaVersion"].as_str()).map(str::to_owned);
-    if pinned.is_none() && up.applied.changes.iter().any(|change| change.item_of("addons") == Some("strimzi"))
-    {
+    let is_pinned = kafka.spec.kafka.version.is_some();
+    addon.version = kafka.spec.kafka.version.or(kafka.status.kafka_version);
+
+    let changes_operator =
+        up.applied.changes.iter().any(|change| change.item_of("addons") == Some("strimzi"));
+    if !is_pinned && changes_operator {
         let why = "Kafka has no version yet, so another release of its operator would upgrade the brokers";
         let fix = "first apply the document without the change of strimzi";
         run.add_danger("addons.kafka.version", run.finding(&run.cluster(), "kafka-version", why, fix));
@@ -70,14 +71,13 @@ pub(super) fn check_growth(run: &mut Run, changes: &[KeyChange]) -> Outcome {
     for change in grown.filter(|change| change.class != records::ChangeClass::Impossible) {
         let addon = change.item_of("addons").and_then(|name| run.platform().built_in_addon(name));
         let name = addon.and_then(|addon| addon.values.get("storage_class")).cloned();
-        let Some(classes) = get_json(run, &["get", "storageclasses"])? else { continue };
+        let Some(classes) = api::list::<StorageClass>(run, "storageclasses")? else { continue };
 
-        let is_used = |class: &&Value| match &name {
-            Some(name) => class["metadata"]["name"] == *name,
-            None => class["metadata"]["annotations"][DEFAULT_CLASS] == "true",
+        let class = match &name {
+            Some(name) => classes.iter().find(|class| *name == class.metadata.name),
+            None => classes.iter().find(|class| class.is_default()),
         };
-        let class = classes["items"].as_array().and_then(|items| items.iter().find(is_used));
-        if class.is_none_or(|class| class["allowVolumeExpansion"] != true) {
+        if class.is_none_or(|class| !class.allow_volume_expansion) {
             let why = format!("{} would have no effect: its storage class cannot grow a volume", change.key);
             let fix = "restore the former size, or set allowVolumeExpansion if the class supports it";
             run.add_danger(&plain_key(&change.key), run.finding(&run.cluster(), "no-effect", why, fix));

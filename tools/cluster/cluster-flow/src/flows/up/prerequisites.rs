@@ -8,10 +8,10 @@ use super::kubeadm::Kubeadm;
 use super::parts::{Balancers, INSTALLED_COMMANDS, Init, Join, Repositories, Selection, Verify};
 use super::sources::Nodes;
 use crate::hosts::Hosts;
-use crate::local::install_hint;
+use crate::outcome::Outcome;
 use crate::part::{Commands, ListedPart, Parts};
 use crate::remote::Remote;
-use crate::run::{Outcome, Run};
+use crate::run::{Run, install_hint};
 
 /// Refuses a document with a danger, or on which a selected part would fail. Warns of settings that may fail later.
 pub(super) fn check_document(run: &mut Run, selection: &Selection, kubeadm: &Kubeadm) -> cli::Result<()> {
@@ -59,11 +59,15 @@ pub(super) fn check_local_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) ->
 
     let mut absent: Vec<(String, Vec<&str>)> = Vec::new();
     for commands in commands_of(run, parts).into_iter().chain([shared]) {
-        let copied = commands.remote.iter().filter(|_| is_copied).map(|(_, name)| name);
-        for name in commands.local.iter().chain(copied).filter(|name| run.system.find(name).is_none()) {
+        let mut names = commands.local.clone();
+        if is_copied {
+            names.extend(commands.remote.iter().map(|(_, name)| *name));
+        }
+
+        for name in names.into_iter().filter(|name| run.system.find(name).is_none()) {
             let hint = install_hint(name, commands.area.unwrap_or("cluster"));
             match absent.iter_mut().find(|(known, _)| *known == hint) {
-                Some((_, names)) if names.contains(name) => {}
+                Some((_, names)) if names.contains(&name) => {}
                 Some((_, names)) => names.push(name),
                 None => absent.push((hint, vec![name])),
             }

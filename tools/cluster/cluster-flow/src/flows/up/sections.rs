@@ -8,10 +8,11 @@ use fault::SecretRef;
 use serde_json::Value;
 
 use crate::hosts::Hosts;
-use crate::local::words;
+use crate::options::words;
+use crate::outcome::{Outcome, Stop, Verb};
 use crate::remote::{Arg, HostFile, Remote};
 use crate::reply::{Hosted, Reply};
-use crate::run::{Outcome, Run, Stop, Verb};
+use crate::run::Run;
 
 /// Returns the secret and the CA's certificates of a login; each is empty if there is none.
 pub(super) fn read_login_files(login: &platform::Login) -> cli::Result<[String; 2]> {

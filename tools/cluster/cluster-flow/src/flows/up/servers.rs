@@ -1,11 +1,13 @@
 //! Tries the logins of the document before any host changes.
 
 use platform::Login;
-use serde_json::Value;
+use serde::Deserialize;
 
-use crate::local::words;
-use crate::options::option;
-use crate::run::{Outcome, Run};
+use crate::options::{option, words};
+use crate::outcome::Outcome;
+
+use crate::reply::Reply;
+use crate::run::Run;
 
 /// Runs a plan on a server, and warns if that fails. The cluster's parts do not need the server, and an add-on of this
 /// run may bring it.
@@ -42,60 +44,84 @@ pub(super) fn try_charts_login(run: &mut Run, branch: &str) -> Outcome {
 
     // Git would prefer a login in the operator's .netrc, which the job does not have.
     let without_home = words(&["env", &format!("HOME={}", run.work.create_dir("home")?)]);
-    match error_code(run, &without_home, &command.concat())?.as_deref() {
-        None | Some("not_found") => {}
-        Some("auth") => {
-            let finding = run.finding(
-                "charts",
-                "server-login",
-                "the Git server refuses the login",
-                "correct logins.charts",
-            );
+    let Some(failure) = probe(run, &without_home, &command.concat())? else { return Ok(()) };
+    match failure {
+        Failure::NotFound => {}
+        Failure::Auth => {
+            let why = "the Git server refuses the login";
+            let finding = run.finding("charts", "server-login", why, "correct logins.charts");
             run.add_danger("logins.charts", finding);
         }
-        Some(reason) => run.report.message(format!("logins.charts is not checked: {reason}")),
+        Failure::Other(reason) => run.report.message(format!("logins.charts is not checked: {reason}")),
     }
 
     Ok(())
 }
 
-/// Runs a command of the optional area `delivery`. Returns the code of its failure, or else a description.
-pub(super) fn error_code(run: &Run, wrapper: &[String], command: &[String]) -> Outcome<Option<String>> {
+/// The reason for which a command has not got what it asked a server for.
+pub(super) enum Failure {
+    /// The server refuses the login, or wants one.
+    Auth,
+    /// The server lacks the repository, branch or tag.
+    NotFound,
+    Other(String),
+}
+
+/// The last record of tag-watch or chart-push.
+#[derive(Default, Deserialize)]
+struct LastRecord {
+    error: Option<ErrorCode>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum ErrorCode {
+    Auth,
+    NotFound,
+    NoMatch,
+    Remote,
+    #[serde(other)]
+    Other,
+}
+
+/// Runs a command of the optional area `delivery`. Returns `None` if it succeeds.
+pub(super) fn probe(run: &Run, wrapper: &[String], command: &[String]) -> Outcome<Option<Failure>> {
     if run.system.find(&command[0]).is_none() {
-        return Ok(Some(format!("{} is not installed", command[0])));
+        return Ok(Some(Failure::Other(format!("{} is not installed", command[0]))));
     }
 
     let reply = run.local_silently(&[wrapper, command].concat(), None)?;
-    let record: Value =
-        serde_json::from_str(reply.text.lines().next_back().unwrap_or_default()).unwrap_or_default();
-
-    // chart-push has the code only in its message.
-    let code = ["auth", "not_found", "no_match"]
-        .into_iter()
-        .find(|code| record["error"] == *code || reply.messages.contains(&format!(": {code}: ")));
-
-    // tag-watch reports the failure of the registry, which a site without internet cannot reach. It warns of a mirror's
-    // failure, and passes over a mirror that lacks the image in silence.
-    let has_mirror = command.iter().any(|word| word.starts_with("--registry-mirror"));
-    let mirror_code = match reply.messages.lines().find(|line| line.contains("skipping the mirror")) {
-        Some(warning) => {
-            if warning.contains("answered 401") {
-                Some("auth")
-            } else {
-                None
-            }
-        }
-        None => {
-            if has_mirror && record["error"] == "remote" {
-                Some("not_found")
-            } else {
-                None
-            }
-        }
-    };
-
     if reply.status == 0 {
         return Ok(None);
     }
-    Ok(Some(code.or(mirror_code).or(reply.messages.lines().next()).unwrap_or_default().to_owned()))
+
+    let has_mirror = command.iter().any(|word| word.starts_with("--registry-mirror"));
+    Ok(Some(classify(&reply, has_mirror)))
+}
+
+fn classify(reply: &Reply, has_mirror: bool) -> Failure {
+    let last_line = reply.text.lines().next_back().unwrap_or_default();
+    let record: LastRecord = serde_json::from_str(last_line).unwrap_or_default();
+
+    // A chart-push that cannot fetch prints no record, and has the code only in its message.
+    let has_code =
+        |code, name: &str| record.error == Some(code) || reply.messages.contains(&format!(": {name}: "));
+    if has_code(ErrorCode::Auth, "auth") {
+        return Failure::Auth;
+    }
+    if has_code(ErrorCode::NotFound, "not_found") || has_code(ErrorCode::NoMatch, "no_match") {
+        return Failure::NotFound;
+    }
+
+    // tag-watch's record has the failure of the registry, which a site without internet cannot reach. It only warns of
+    // a mirror's failure, and passes over a mirror that lacks the image in silence.
+    if let Some(warning) = reply.messages.lines().find(|line| line.contains("skipping the mirror")) {
+        if warning.contains("answered 401") {
+            return Failure::Auth;
+        }
+    } else if has_mirror && record.error == Some(ErrorCode::Remote) {
+        return Failure::NotFound;
+    }
+
+    Failure::Other(reply.messages.lines().next().unwrap_or_default().to_owned())
 }

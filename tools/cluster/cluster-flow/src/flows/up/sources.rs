@@ -7,24 +7,29 @@ use serde::Deserialize;
 use super::parts::{Monitoring, Network, Packages, Repositories, Selection, Upgrade, Volumes};
 use super::{Up, calico};
 use crate::hosts::Hosts;
-use crate::local::words;
-use crate::options::option;
+use crate::options::{option, words};
+use crate::outcome::{Outcome, Stop, Verb};
 use crate::part::ListedPart;
 use crate::remote::{Arg, HostFile, NO_TIME_LIMIT, Remote};
 use crate::reply::HostFinding;
-use crate::run::{Outcome, Run, Stop, Verb};
+use crate::run::Run;
 
 #[derive(clap::Args)]
 pub(super) struct SourceArgs {
-    #[arg(long)]
+    /// The signing key of the Kubernetes packages; adds the repository
+    #[arg(long, value_name = "FILE")]
     key: Option<String>,
-    #[arg(long)]
+    /// The same for Docker's repository, which has containerd
+    #[arg(long, value_name = "FILE")]
     docker_key: Option<String>,
-    #[arg(long)]
+    /// A package mirror, instead of the upstream repositories
+    #[arg(long, value_name = "URL")]
     mirror: Option<String>,
-    #[arg(long)]
+    /// A separate mirror for Docker's repository
+    #[arg(long, value_name = "URL")]
     docker_mirror: Option<String>,
-    #[arg(long)]
+    /// Calico's manifest; it gets the document's pod network
+    #[arg(long, value_name = "FILE")]
     calico: Option<String>,
 }
 
@@ -87,9 +92,10 @@ impl Source {
         let is_key = Path::new(self.file_name).extension().is_some_and(|extension| extension == "key");
         let checked = if is_key { refuse_private_key(path) } else { Ok(()) };
         let file = checked.and_then(|()| run.stage_copy(self.file_name, path));
-        self.state = run
-            .or_local_problem(file)
-            .map_or(State::Unavailable, |file| State::Staged { path: path.into(), file });
+        self.state = match run.or_local_problem(file) {
+            Some(file) => State::Staged { path: path.into(), file },
+            None => State::Unavailable,
+        };
     }
 
     /// Returns the path of the user's or the downloaded file.
@@ -128,7 +134,9 @@ impl Sources {
         let mut source = |name, file_name, path: Option<String>, is_wanted| {
             let state = if is_wanted { State::Wanted } else { State::Unused };
             let mut source = Source { name, file_name, state, is_on_demand: false };
-            path.inspect(|path| source.stage(run, path));
+            if let Some(path) = path {
+                source.stage(run, &path);
+            }
             source
         };
 
@@ -146,42 +154,51 @@ impl Sources {
         [&self.kubernetes_key, &self.docker_key, &self.calico].iter().any(|source| source.is_wanted())
     }
 
-    /// Downloads what is wanted so far. A plan saves nothing beside the document.
+    /// Downloads what is wanted so far, and gives Calico's manifest the document's pod network.
     pub(super) fn download(&mut self, run: &mut Run) -> Outcome {
-        let mut wanted = vec![&mut self.kubernetes_key, &mut self.docker_key, &mut self.calico];
-        wanted.retain(|source| source.is_wanted());
-        if !wanted.is_empty() {
-            let names = wanted.iter().map(|source| source.name).collect::<Vec<_>>().join(",");
-            let out = option("out", run.is_plan().then(|| run.work.path("downloads")));
-            let downloads = match cluster_download(run, &names, &[self.mirror_args.clone(), out].concat())? {
-                (0 | 3, downloads) => downloads,
-                (1, _) => {
-                    return run.refuse(1, "refused before any change: a download is not the expected one");
-                }
-                (status, _) => return Err(Stop::Status(status)),
-            };
-
-            for source in wanted {
-                source.state = State::Unavailable;
-                if let Some(download) = downloads.iter().find(|download| download.name == source.name) {
-                    source.stage(run, &download.path);
-                } else if !source.is_on_demand {
-                    // For the others, the findings that have shown the need remain.
-                    let fix = "run cluster-download(1) where there is internet, and copy its files beside the document";
-                    run.add_missing(
-                        &run.cluster(),
-                        "download",
-                        format!("{} cannot be downloaded", source.name),
-                        fix,
-                    );
-                }
-            }
+        if self.is_download_due() {
+            self.download_wanted(run)?;
         }
 
-        if let (Some(path), None) = (self.calico.path(), &self.calico_manifest) {
+        if self.calico_manifest.is_none()
+            && let Some(path) = self.calico.path()
+        {
             let manifest =
                 run.local_output(&["calico-cidr", "set", "--platform", &run.work.snapshot(), path])?;
             self.calico_manifest = Some(run.stage("calico.yaml", manifest)?);
+        }
+        Ok(())
+    }
+
+    fn download_wanted(&mut self, run: &mut Run) -> Outcome {
+        let mut wanted = vec![&mut self.kubernetes_key, &mut self.docker_key, &mut self.calico];
+        wanted.retain(|source| source.is_wanted());
+        let names: Vec<_> = wanted.iter().map(|source| source.name).collect();
+
+        let mut options = self.mirror_args.clone();
+        // A plan saves nothing beside the document.
+        if run.is_plan() {
+            options.push(format!("--out={}", run.work.path("downloads")));
+        }
+
+        let (status, downloads) = cluster_download(run, &names.join(","), &options)?;
+        match status {
+            0 | 3 => {}
+            1 => return run.refuse(1, "refused before any change: a download is not the expected one"),
+            _ => return Err(Stop::Status(status)),
+        }
+
+        for source in wanted {
+            source.state = State::Unavailable;
+            if let Some(download) = downloads.iter().find(|download| download.name == source.name) {
+                source.stage(run, &download.path);
+            } else if !source.is_on_demand {
+                // For the others, the findings that have shown the need remain.
+                let why = format!("{} cannot be downloaded", source.name);
+                let fix =
+                    "run cluster-download(1) where there is internet, and copy its files beside the document";
+                run.add_missing(&run.cluster(), "download", why, fix);
+            }
         }
         Ok(())
     }
@@ -273,13 +290,15 @@ fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -
 
     let roles = roles.join(",");
 
-    let setup =
-        nodes.filter(|_| up.selects(&Repositories)).map_or_default(|nodes| up.sources.repository_args(nodes));
+    let setup = match nodes {
+        Some(nodes) if up.selects(&Repositories) => up.sources.repository_args(nodes),
+        _ => Vec::new(),
+    };
     if roles.is_empty() && setup.is_empty() {
         return Ok(Vec::new());
     }
 
-    let containerd = nodes.map_or_default(|_| up.sources.containerd(run));
+    let containerd = if nodes.is_some() { up.sources.containerd(run) } else { String::new() };
     let command = Remote::node_step("sources", Verb::Plan)
         .using(if setup.is_empty() { &[] } else { &["repo-setup"] })
         .args(["{name}", &roles, "{kubernetes}", &containerd])

@@ -3,8 +3,9 @@
 //! A host undoes the change by itself unless it is confirmed, so a lost connection or a killed run leaves none behind.
 
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Stop, Verb};
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Stop, Verb};
+use crate::run::Run;
 
 pub(super) struct Trial {
     pub(super) change: Remote,

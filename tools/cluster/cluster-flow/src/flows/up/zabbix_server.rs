@@ -13,8 +13,9 @@ use platform::monitor::OperatorFile;
 
 use super::sections;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::remote::{Arg, HostFile, NO_TIME_LIMIT, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 /// Nothing renews the certificate, and only Bareplane's commands trust it.
 const CERTIFICATE_DAYS: &str = "36500";

@@ -1,5 +1,45 @@
-//! cluster-restore-volume: holds claims, has their nodes fill them, and starts their pods again.
+//! Restores the data of claims from the off-site store: in place, beside the
+//! original, or on another node. It stops and starts their pods itself.
+//!
+//! # Usage
+//!
+//! ```text
+//! cluster-restore-volume [plan|apply] --identity FILE --claim NAMESPACE/NAME
+//!                        [OPTION…] PLATFORM
+//! cluster-restore-volume [plan|apply] --identity FILE --lost PLATFORM
+//! cluster-restore-volume --identity FILE --list PLATFORM
+//! ```
+//!
+//! # The restore
+//!
+//! An admission policy refuses the claim's new pods, and those that run are
+//! deleted. Other replicas of the workload keep running. The node reads the backup
+//! from the store, with the owners and modes of the files, and compares each file
+//! with its hashes. For the output of a backup command, a copy of the pod's
+//! container runs the restore command. Then the pods are admitted again, and the
+//! run waits up to ten minutes until one is ready.
+//!
+//! In place, the volume needs room for both versions: the former files go only when
+//! the new ones are verified. On another node, the claim is created again with a
+//! new volume of its class, and the former volume stays.
+//!
+//! If a restore fails, the pods start again on the data that they had. If that is
+//! lost, or the run is interrupted, they stay stopped: run it again, from any
+//! machine. A claim that is lost and has no backup gets a finding with the commands
+//! that start its pods on an empty volume.
+//!
+//! # Output
+//!
+//! Prints a volume-restore record and a change for each claim, or with --list a
+//! volume-backup record for each backup.
+//!
+//! # Exit status
+//!
+//! 0 restored, and the pods are ready; 1 refused, a plan has a restore due, or a
+//! restore failed; 2 the key, the document or an option is invalid; 3 a host or the
+//! store is unreachable, or a step failed: run it again.
 
+// The flow holds the claims, has their nodes fill them, and starts their pods again.
 mod choice;
 mod plan;
 pub(super) mod steps;
@@ -10,29 +50,45 @@ use records::Action;
 use self::plan::{Plan, Planned};
 use self::steps::{Keys, claims_step};
 use crate::findings::change;
-use crate::hosts::{Host, Hosts};
+use crate::hosts::Hosts;
+use crate::manual::Manual;
 use crate::options::usage_error;
+use crate::outcome::{Outcome, Stop};
 use crate::remote::{Arg, NO_TIME_LIMIT, Negative, Remote};
 use crate::reply::Hosted;
-use crate::run::{Outcome, Run, Stop};
+use crate::run::Run;
+
+pub(super) const MANUAL: Manual = Manual {
+    source: include_str!("mod.rs"),
+    plan: "prints the backup and the place for each claim",
+    shared_options: &[("accept", "Go on despite the danger of this name; may be repeated")],
+};
 
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("subject").args(["claims", "lost", "list"]).required(true).multiple(true)))]
 pub(super) struct Args {
-    #[arg(long)]
+    /// The private key of the backups; see backup-store(1)
+    #[arg(long, value_name = "FILE")]
     identity: String,
-    #[arg(long = "claim", value_parser = parse_claim)]
+    /// The claim to restore; may be repeated
+    #[arg(long = "claim", value_parser = parse_claim, value_name = "NS/NAME")]
     claims: Vec<String>,
+    /// Restore all claims whose node is gone, or has come back empty
     #[arg(long, conflicts_with_all = ["claims", "copy"])]
     lost: bool,
+    /// Only print the backups, of all claims or of those named
     #[arg(long, conflicts_with_all = ["lost", "at", "copy", "node", "force"])]
     list: bool,
-    #[arg(long)]
+    /// Use the newest backup up to this time, such as 2027-01-31T12:00:00Z [default: the newest]
+    #[arg(long, value_name = "TIME")]
     at: Option<cli::Timestamp>,
-    #[arg(long = "as", value_parser = parse_name)]
+    /// Restore into a new claim in the same namespace, and leave the original and its pods alone
+    #[arg(long = "as", value_parser = parse_name, value_name = "NAME")]
     copy: Option<String>,
-    #[arg(long)]
+    /// Put the data on this node [default: where it is; if that node is gone, where the scheduler puts the pod]
+    #[arg(long, value_name = "NAME")]
     node: Option<String>,
+    /// Restore a backup that was already restored into the claim
     #[arg(long)]
     force: bool,
 }
@@ -63,7 +119,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     // Only a control plane and the nodes of the volumes are needed, so a dead worker does not count.
     super::require_control_plane(run)?;
     let planes = run.usable_control_planes()?;
-    let seed = planes.named(planes.iter().min_by_key(|host| !host.has_joined()).map(Host::name));
+    let seed = planes.first_joined_or_first();
     if !args.list {
         run.lock()?;
     }
@@ -174,11 +230,9 @@ fn restore_one(run: &mut Run, seed: &Hosts, keys: &Keys, planned: &Planned) -> O
     let reply = run.try_on(&node, &fill, Negative::Failure)?;
     run.report.lines(reply.text.lines());
 
-    match reply.status {
-        0 => {}
-        1 => return Ok(Attempt::Untouched),
-        _ if restore.placement == Placement::NewVolume => return Ok(Attempt::Untouched),
-        _ => return Ok(Attempt::Uncertain),
+    if reply.status != 0 {
+        let is_untouched = reply.status == 1 || restore.placement == Placement::NewVolume;
+        return Ok(if is_untouched { Attempt::Untouched } else { Attempt::Uncertain });
     }
 
     run.step(seed, &claims_step("commit", &[]).arg(record))?;

@@ -6,9 +6,10 @@ use records::NextStep;
 use serde::Deserialize;
 
 use crate::hosts::{Host, Hosts};
+use crate::outcome::Outcome;
 use crate::remote::{Arg, HostFile, NO_TIME_LIMIT, Remote};
 use crate::reply::HostFinding;
-use crate::run::{Outcome, Run};
+use crate::run::Run;
 
 /// The passwords and logins of the nodes' repositories, a line for each.
 pub(in crate::flows) struct Keys {

@@ -1,10 +1,11 @@
 //! Ends a restore onto new machines: withdraws the access that the backup has brought back.
 
 use crate::flows::up::Up;
-use crate::hosts::Hosts;
+use crate::hosts::{Host, Hosts};
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 use super::Init;
 
@@ -18,12 +19,12 @@ impl Part<Up> for RestoredAccess {
     }
 
     fn is_needed(&self, run: &Run) -> bool {
-        run.has_remains_of("access") && !run.is_plan()
+        run.any_host(Host::has_saved_access) && !run.is_plan()
     }
 
     fn hosts(&self, run: &Run, up: &Up) -> Hosts {
         let planes = run.selected().control_planes();
-        planes.filter(|host| host.has_remains_of("access") && (host.has_joined() || up.selects(&Init)))
+        planes.filter(|host| host.has_saved_access() && (host.has_joined() || up.selects(&Init)))
     }
 
     fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {

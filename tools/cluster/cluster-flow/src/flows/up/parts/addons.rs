@@ -4,10 +4,14 @@ use super::network::{self, Network};
 use super::{logging, updates};
 use crate::flows::up::addon_files::{self, StagedAddon};
 use crate::flows::up::{Up, operators};
-use crate::hosts::Hosts;
+use crate::hosts::{Host, Hosts};
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
+
+/// The add-ons that belong to other parts.
+const RENDERED_ADDONS: [&str; 2] = [updates::ADDON, logging::ADDON];
 
 pub(in crate::flows::up) struct Addons;
 
@@ -27,8 +31,16 @@ impl Part<Up> for Addons {
         "addons"
     }
 
+    fn keys(&self) -> &'static [&'static str] {
+        &["addons"]
+    }
+
+    fn subjects(&self) -> &'static [&'static str] {
+        &["tls"]
+    }
+
     fn is_needed(&self, run: &Run) -> bool {
-        !run.platform().addons.is_empty() || run.has_remains_of(self.name())
+        !run.platform().addons.is_empty() || run.any_host(has_addon_of_document)
     }
 
     fn commands(&self, run: &Run) -> Commands {
@@ -60,7 +72,11 @@ fn converge(run: &mut Run, seed: &Hosts, addons: &[StagedAddon], verb: Verb) -> 
         return Ok(());
     }
     let listed = run.platform().resolved_addons();
-    let names: Vec<_> =
-        listed.iter().map(|addon| addon.name.as_str()).chain([updates::ADDON, logging::ADDON]).collect();
+    let names: Vec<_> = listed.iter().map(|addon| addon.name.as_str()).chain(RENDERED_ADDONS).collect();
     run.step(seed, &Remote::node_step("addon", verb).args(["leftovers", &names.join(",")]))
+}
+
+/// Whether the host has installed an add-on other than those that other parts render.
+fn has_addon_of_document(host: &Host) -> bool {
+    host.addons().any(|name| !RENDERED_ADDONS.contains(&name))
 }

@@ -6,12 +6,20 @@ use super::nodes::NodePreparation;
 use super::{Init, Join, Reconfigure, Upgrade};
 use crate::flows::up::{Up, sections};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part, Parts};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const SECTION: &str = "approver";
 
-pub(super) struct Approver;
+pub(in crate::flows::up) struct Approver;
+
+impl Approver {
+    /// Whether any host has the service.
+    pub(in crate::flows::up) fn is_installed(run: &Run) -> bool {
+        run.any_host(|host| host.has_agents(SECTION))
+    }
+}
 
 impl Part<Up> for Approver {
     type Checked = ();
@@ -21,7 +29,7 @@ impl Part<Up> for Approver {
     }
 
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().cluster.kubelet_certificates.is_some() || run.has_remains_of(SECTION)
+        run.platform().cluster.kubelet_certificates.is_some() || Self::is_installed(run)
     }
 
     fn commands(&self, _: &Run) -> Commands {
@@ -37,7 +45,10 @@ impl Part<Up> for Approver {
             // It stays for as long as a kubelet may keep its settings.
             up.selects(&Reconfigure) && run.inventory.nodes().without(&run.selected()).is_empty()
         };
-        run.hosts().control_planes().filter(|host| is_due && (host.is_selected || host.has_joined()))
+        if !is_due {
+            return Hosts::default();
+        }
+        run.hosts().control_planes().filter(|host| host.is_selected || host.has_joined())
     }
 
     fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {

@@ -4,9 +4,10 @@ use platform::Role;
 
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 pub(super) struct BackupTimer;
 
@@ -15,6 +16,10 @@ impl Part<Up> for BackupTimer {
 
     fn name(&self) -> &'static str {
         "backup"
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        &["cluster.backup"]
     }
 
     fn commands(&self, _: &Run) -> Commands {

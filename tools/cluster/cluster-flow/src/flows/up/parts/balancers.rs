@@ -7,10 +7,11 @@ use serde::Deserialize;
 
 use crate::flows::up::Up;
 use crate::hosts::{Host, Hosts};
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{CA_CERTIFICATE, Remote};
 use crate::reply::HostResult;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const COMMANDS: &[&str] = &["lb-render", "lb-apply", "ha-vipcheck", "ha-notify"];
 
@@ -36,6 +37,15 @@ impl Part<Up> for Balancers {
 
     fn name(&self) -> &'static str {
         "balancers"
+    }
+
+    /// These add-ons have ports on the hosts.
+    fn keys(&self) -> &'static [&'static str] {
+        &["load_balancing.", "addons[elastic]", "addons[kafka]", "addons[traefik]"]
+    }
+
+    fn subjects(&self) -> &'static [&'static str] {
+        &["load_balancing", "listeners", "haproxy", "keepalived", "lb"]
     }
 
     fn commands(&self, _: &Run) -> Commands {

@@ -3,8 +3,9 @@
 use super::{Init, Join, Verify};
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
+use crate::outcome::Outcome;
 use crate::part::{Commands, Part};
-use crate::run::{Outcome, Run};
+use crate::run::Run;
 
 pub(in crate::flows::up) const INSTALLED_COMMANDS: &[&str] = &[
     "hosts-render",

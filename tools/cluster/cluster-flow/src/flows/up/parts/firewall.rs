@@ -4,10 +4,12 @@ use super::nodes::NodePreparation;
 use crate::flows::up::Up;
 use crate::flows::up::trial::Trial;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::Remote;
 use crate::reply::Hosted;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
+use records::host_files::FIREWALL_RULES;
 
 const STEP: &str = "firewall";
 
@@ -21,7 +23,7 @@ impl Part<Up> for Firewall {
     }
 
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().firewall.is_some() || run.has_remains_of(STEP)
+        run.platform().firewall.is_some() || run.any_host(|host| host.has_file(FIREWALL_RULES))
     }
 
     fn hosts(&self, run: &Run, up: &Up) -> Hosts {
@@ -32,7 +34,7 @@ impl Part<Up> for Firewall {
         if run.platform().firewall.is_none() || up.comparison.is_none() {
             return Ok(());
         }
-        let open_hosts = hosts.filter(|host| !host.has_remains_of(STEP));
+        let open_hosts = hosts.filter(|host| !host.has_file(FIREWALL_RULES));
         for finding in run.query(&open_hosts, &Remote::node_step(STEP, "check"))?.findings()? {
             run.add_danger(&format!("ports.{}", finding.current.as_deref().unwrap_or_default()), finding);
         }
@@ -50,10 +52,16 @@ impl Part<Up> for Firewall {
         let changes = run.query(hosts, &Remote::node_step(STEP, Verb::Plan))?.changes()?;
         let hosts = hosts.named(changes.iter().map(Hosted::host));
         run.step(&hosts, &install_nft(Verb::Apply))?;
+
         // If the traffic fails already, this change may be its repair.
         let may_cut_traffic = run.platform().firewall.is_some() && !hosts.joined().is_empty();
-        let needs_traffic = may_cut_traffic && run.attempt(Run::check_traffic)?.0 == Ok(true);
+        let mut needs_traffic = false;
+        if may_cut_traffic {
+            let (has_passed, _) = run.attempt(Run::check_traffic)?;
+            needs_traffic = has_passed == Ok(true);
+        }
         run.has_rolled |= may_cut_traffic && !needs_traffic;
+
         let lockout_fix = "add the port on which sshd listens to firewall.open";
         Trial { change: Remote::node_step(STEP, Verb::Apply), lockout_fix, needs_traffic }.apply(run, &hosts)
     }

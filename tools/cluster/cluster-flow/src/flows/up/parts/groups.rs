@@ -3,9 +3,11 @@
 use super::Join;
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
+use records::host_files::STATE_DIR;
 
 pub(super) struct Groups;
 
@@ -16,8 +18,13 @@ impl Part<Up> for Groups {
         "groups"
     }
 
+    fn subjects(&self) -> &'static [&'static str] {
+        &["node_groups", "labels", "taints"]
+    }
+
     fn is_needed(&self, run: &Run) -> bool {
-        !run.platform().cluster.node_groups.is_empty() || run.has_remains_of(self.name())
+        !run.platform().cluster.node_groups.is_empty()
+            || run.any_host(|host| host.has_file(&format!("{STATE_DIR}/node-groups")))
     }
 
     fn hosts(&self, run: &Run, up: &Up) -> Hosts {

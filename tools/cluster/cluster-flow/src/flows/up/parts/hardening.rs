@@ -5,10 +5,11 @@ use records::Status;
 use crate::flows::up::Up;
 use crate::flows::up::trial::Trial;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
 use crate::reply::{HostFinding, Hosted, Outline, Reply};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const COMMANDS: &[&str] = &["os-audit", "os-harden"];
 const LOCKOUT_FIX: &str = "log in with a key, and name it in defaults.ssh.key; or add the rule, such as sshd-tries, to hardening.skip";
@@ -21,6 +22,10 @@ impl Part<Up> for Hardening {
 
     fn name(&self) -> &'static str {
         "hardening"
+    }
+
+    fn keys(&self) -> &'static [&'static str] {
+        &["hardening"]
     }
 
     fn is_needed(&self, run: &Run) -> bool {
@@ -36,7 +41,11 @@ impl Part<Up> for Hardening {
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Reply> {
-        let plan = run.query(&hosts.filter(|_| up.comparison.is_some()), &command(Verb::Plan))?;
+        if up.comparison.is_none() {
+            return Ok(Reply::default());
+        }
+
+        let plan = run.query(hosts, &command(Verb::Plan))?;
         let refusals = plan.text.lines().map(Outline::parse).filter(Outline::is_failed_step);
         for host in refusals.filter_map(|refusal| refusal.host) {
             run.add_missing(&host, "lockout", "after hardening, no administrator could log in", LOCKOUT_FIX);

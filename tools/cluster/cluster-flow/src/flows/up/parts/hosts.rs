@@ -2,9 +2,10 @@
 
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 pub(super) struct HostsFile;
 

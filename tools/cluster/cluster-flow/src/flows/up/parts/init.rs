@@ -4,9 +4,10 @@ use platform::Role;
 
 use crate::flows::up::{Up, images, kubeadm};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 pub(in crate::flows::up) struct Init;
 

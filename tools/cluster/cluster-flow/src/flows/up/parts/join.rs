@@ -1,16 +1,16 @@
 //! The part `join`: all other nodes that are new.
 
 use cli::Error;
+use records::host_files::JOIN_CREDENTIALS;
 use serde_json::{Map, Value};
 
 use crate::flows::up::{Up, kubeadm};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
-use crate::remote::{HostFile, Negative, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::remote::{ENCRYPTION_KEYS, HostFile, Negative, Remote};
+use crate::run::Run;
 
-const CREDENTIALS: &str = "/var/lib/bareplane/kubeadm/credentials.json";
-const ENCRYPTION_KEYS: &str = "/etc/kubernetes/pki/encryption.yaml";
 /// A worker gets no other field. The certificate key would open the CA's keys.
 const WORKER_FIELDS: [&str; 5] = ["version", "endpoint", "ca_cert_hash", "token", "token_expires"];
 
@@ -75,20 +75,24 @@ fn join(up: &Up, credentials: &HostFile) -> Remote {
 /// Returns the seed's credentials, which are first renewed if they expire soon.
 fn fetch_credentials(run: &mut Run) -> Outcome<Map<String, Value>> {
     let seed = run.seed();
-    let status =
-        Remote::command("kubeadm-join", "status").args(["--credentials", CREDENTIALS, "--min-ttl", "15m"]);
+    let status = Remote::command("kubeadm-join", "status").args([
+        "--credentials",
+        JOIN_CREDENTIALS,
+        "--min-ttl",
+        "15m",
+    ]);
     if run.try_output(&seed, &status)?.is_none() {
-        let renew = Remote::node_step("renew", Verb::Apply).args(["--out", CREDENTIALS]).for_host();
+        let renew = Remote::node_step("renew", Verb::Apply).args(["--out", JOIN_CREDENTIALS]).for_host();
         let reply = run.try_on(&seed, &renew, Negative::Failure)?;
         if reply.status != 0 {
             return run.stop_with(&reply);
         }
     }
 
-    let text = run.output(&seed, &Remote::system("cat").arg(CREDENTIALS))?;
+    let text = run.output(&seed, &Remote::system("cat").arg(JOIN_CREDENTIALS))?;
     // The parser's message could quote a secret.
     Ok(serde_json::from_str(&text)
-        .map_err(|_| Error::invalid(format!("reading {CREDENTIALS}"), "it is not a JSON object"))?)
+        .map_err(|_| Error::invalid(format!("reading {JOIN_CREDENTIALS}"), "it is not a JSON object"))?)
 }
 
 /// Gives the joining control planes the seed's encryption keys, if it has any.

@@ -9,10 +9,11 @@ use serde::Deserialize;
 use super::Init;
 use crate::flows::up::Up;
 use crate::hosts::{Host, Hosts};
-use crate::local::check_writable;
+use crate::outcome::Outcome;
 use crate::part::Part;
 use crate::remote::{ADMIN_CONF, Remote};
-use crate::run::{Outcome, Run};
+use crate::run::Run;
+use crate::work_dir::check_writable;
 
 /// The entries of a kubeconfig.
 #[derive(Deserialize)]
@@ -25,7 +26,13 @@ struct Entries {
 struct Entry {
     name: String,
     #[serde(default)]
-    cluster: serde_json::Value,
+    cluster: Cluster,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct Cluster {
+    certificate_authority_data: Option<String>,
 }
 
 pub(in crate::flows::up) struct Kubeconfig {
@@ -74,12 +81,11 @@ impl Part<Up> for Kubeconfig {
     }
 
     fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
-        match &self.path {
-            Some(path) if !run.has_cluster() || fetch_if_changed(run, hosts, path)?.is_some() => {
-                run.save_file(Some("localhost"), "localhost", path, None)
-            }
-            _ => Ok(()),
+        let Some(path) = &self.path else { return Ok(()) };
+        if run.has_cluster() && fetch_if_changed(run, hosts, path)?.is_none() {
+            return Ok(());
         }
+        run.save_file(Some("localhost"), "localhost", path, None)
     }
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
@@ -112,16 +118,14 @@ fn fetch_if_changed(run: &mut Run, seed: &Hosts, path: &Path) -> Outcome<Option<
 }
 
 fn is_admin_kubeconfig(text: &str, ca: Option<&str>) -> bool {
-    let config =
-        yaml::parse(text).ok().and_then(|tree| serde_json::from_value::<Entries>(tree.value.to_json()).ok());
-    config.is_some_and(|config| match (&config.clusters[..], &config.users[..]) {
-        ([entry], [user]) => {
-            ca.is_some()
-                && entry.cluster["certificate-authority-data"].as_str() == ca
-                && user.name == "kubernetes-admin"
-        }
-        _ => false,
-    })
+    let Ok(tree) = yaml::parse(text) else { return false };
+    let Ok(config) = serde_json::from_value::<Entries>(tree.value.to_json()) else { return false };
+    let [entry] = &config.clusters[..] else { return false };
+    let [user] = &config.users[..] else { return false };
+
+    ca.is_some()
+        && entry.cluster.certificate_authority_data.as_deref() == ca
+        && user.name == "kubernetes-admin"
 }
 
 #[cfg(test)]

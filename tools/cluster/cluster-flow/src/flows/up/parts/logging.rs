@@ -3,15 +3,17 @@
 use std::time::Duration;
 
 use platform::{Platform, Role};
+use records::host_files::ADDON_MARKERS_DIR;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::flows::up::addon_files::StagedAddon;
 use crate::flows::up::{Up, catalog, images, sections, servers};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{HostFile, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 pub(super) const ADDON: &str = "bareplane-logs";
 const SECTION: &str = "logging";
@@ -40,8 +42,13 @@ impl Part<Up> for Logging {
         "logging"
     }
 
+    fn keys(&self) -> &'static [&'static str] {
+        &["logging"]
+    }
+
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().logging.is_some() || run.has_remains_of(self.name())
+        run.platform().logging.is_some()
+            || run.any_host(|host| host.has_agents(SECTION) || host.addons().any(|name| name == ADDON))
     }
 
     fn commands(&self, run: &Run) -> Commands {
@@ -117,7 +124,7 @@ fn converge(
     verb: Verb,
 ) -> Outcome {
     let seed = run.seed();
-    let marker = Remote::system("test").args(["-e", &format!("/var/lib/bareplane/addons/{ADDON}")]);
+    let marker = Remote::system("test").args(["-e", &format!("{ADDON_MARKERS_DIR}/{ADDON}")]);
 
     // Only status 1 shows that it is absent.
     if daemon_set.is_removed() && run.is_running() && !run.result_of(&seed, &marker)?.is_negative() {
@@ -160,9 +167,13 @@ fn server_documents(
 
 /// Returns the document of es-setup(1).
 fn streams(platform: &Platform, settings: &platform::Logging) -> Value {
-    let sources = ["pods", "journal"].into_iter().chain(platform.shipped_audit_log().map(|_| "audit"));
+    let mut sources = vec!["pods", "journal"];
+    if platform.shipped_audit_log().is_some() {
+        sources.push("audit");
+    }
+
     let cluster = &platform.cluster.name;
-    let names = sources.map(|source| platform.log_stream(source)).collect::<Vec<_>>();
+    let names = sources.into_iter().map(|source| platform.log_stream(source)).collect::<Vec<_>>();
     let mut stream = json!({"replicas": settings.replicas, "priority": STREAM_PRIORITY, "names": names});
     if let Some(keep) = &settings.keep {
         stream["keep"] = json!(keep);

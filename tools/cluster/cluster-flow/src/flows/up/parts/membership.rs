@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use platform::Role;
 use records::Action;
-use serde_json::Value;
 
 use super::Join;
 use crate::findings::change;
+use crate::flows::api::{self, Node};
 use crate::flows::up::Up;
-use crate::flows::up::impossible::get_json;
 use crate::hosts::{Host, Hosts};
+use crate::outcome::Outcome;
 use crate::part::Part;
 use crate::remote::Remote;
 use crate::reply::Hosted;
-use crate::run::{Outcome, Run};
+use crate::run::Run;
 
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 const REGISTRATION_TIMEOUT: Duration = Duration::from_mins(1);
@@ -76,24 +76,20 @@ impl Part<Up> for Membership {
 }
 
 /// Returns `None` if the API does not answer.
-fn list_nodes(run: &mut Run) -> Outcome<Option<Vec<Value>>> {
-    Ok(get_json(run, &["get", "nodes"])?
-        .and_then(|mut list| list["items"].as_array_mut().map(std::mem::take)))
+fn list_nodes(run: &mut Run) -> Outcome<Option<Vec<Node>>> {
+    api::list(run, "nodes")
 }
 
 /// An adopted node may be registered by another name, with the host's address.
-fn node_name(run: &Run, nodes: &[Value], host: &Host) -> Option<String> {
+fn node_name(run: &Run, nodes: &[Node], host: &Host) -> Option<String> {
     let host = run.platform().host(host.name())?;
-    let has_name = |node: &Value| {
-        node["metadata"]["name"].as_str().is_some_and(|name| run.platform().matches_node_name(host, name))
-    };
-    let has_address = |node: &Value| {
-        let mut entries = node["status"]["addresses"].as_array().into_iter().flatten();
-        entries.any(|entry| host.addresses().any(|own| entry["address"] == own.to_string()))
-    };
-    let node =
-        nodes.iter().find(|node| has_name(node)).or_else(|| nodes.iter().find(|node| has_address(node)))?;
-    node["metadata"]["name"].as_str().map(str::to_owned)
+    let addresses: Vec<_> = host.addresses().map(|address| address.to_string()).collect();
+
+    let by_name = nodes.iter().find(|node| run.platform().matches_node_name(host, &node.metadata.name));
+    let has_address =
+        |node: &&Node| node.status.addresses.iter().any(|entry| addresses.contains(&entry.address));
+    let node = by_name.or_else(|| nodes.iter().find(has_address))?;
+    Some(node.metadata.name.clone())
 }
 
 /// kubeadm has set these on the former Node; a kubelet may not.
@@ -112,5 +108,5 @@ fn mark_control_plane(run: &mut Run, host: &Host, node: &str) -> Outcome {
 
 fn registration(host: &Host) -> Hosted<records::Change> {
     let name = host.name();
-    Hosted { host: Some(name.to_owned()), inner: change(name, &format!("node/{name}"), Action::Create) }
+    Hosted::on(name, change(name, &format!("node/{name}"), Action::Create))
 }

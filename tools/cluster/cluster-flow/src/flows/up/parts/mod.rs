@@ -35,10 +35,10 @@ mod volumes;
 use cli::Error;
 
 pub(super) use self::{
-    addons::Addons, balancers::Balancers, commands::INSTALLED_COMMANDS, init::Init, join::Join,
-    kubeconfig::Kubeconfig, monitoring::Monitoring, network::Network, nodes::NodePreparation,
-    packages::Packages, reconfigure::Reconfigure, renewal::Renewal, repositories::Repositories,
-    runtime::Runtime, upgrade::Upgrade, verify::Verify, volumes::Volumes,
+    addons::Addons, approver::Approver, balancers::Balancers, commands::INSTALLED_COMMANDS, init::Init,
+    join::Join, kubeconfig::Kubeconfig, monitoring::Monitoring, network::Network, nodes::NodePreparation,
+    packages::Packages, recheck::Recheck, reconfigure::Reconfigure, renewal::Renewal,
+    repositories::Repositories, runtime::Runtime, upgrade::Upgrade, verify::Verify, volumes::Volumes,
 };
 use super::Up;
 use crate::part::{ListedPart, Parts};
@@ -80,18 +80,28 @@ const PARTS: &Parts<Up> = &[
     &recheck::Recheck,
 ];
 
-/// The keys and programs that a part sets up under another name than its own.
-const SUBJECTS: [(&str, &str); 9] = [
-    ("nodes", "firewall swap sysctl"),
-    ("runtime", "containerd registries registry_mirrors"),
-    ("balancers", "load_balancing listeners haproxy keepalived lb"),
-    ("reconfigure", "encryption audit oidc pod_security kubelet_certificates api_server"),
-    ("groups", "node_groups labels taints"),
-    ("network", "cni calico dns"),
-    ("renewal", "certificate_renewal"),
-    ("addons", "tls"),
-    ("updates", "image_updates"),
-];
+fn names() -> Vec<&'static str> {
+    PARTS.iter().map(|part| part.title()).filter(|name| !name.is_empty()).collect()
+}
+
+/// Returns the help of `--part`.
+pub(super) fn option_help() -> String {
+    format!("Run only these parts, separated by commas; their order is {}", names().join(" "))
+}
+
+/// Returns the error for a name in `--part` that no part has, with a hint at the part that may be meant.
+fn unknown_part(name: &str) -> Error {
+    let error = Error::invalid("", format!("no such part: {name}; there are {}", names().join(" ")));
+    let subjects = PARTS.iter().flat_map(|part| part.other_names()).copied();
+    let Some(meant) = platform::closest(name, names().into_iter().chain(subjects)) else {
+        return error;
+    };
+
+    match PARTS.iter().find(|part| part.other_names().contains(&meant)) {
+        Some(owner) => error.hint(format!("{meant} belongs to `--part {}`", owner.title())),
+        None => error.hint(format!("did you mean `--part {meant}`?")),
+    }
+}
 
 /// The names of the parts that `--part` selects.
 pub(super) struct Selection(Vec<&'static str>);
@@ -99,33 +109,26 @@ pub(super) struct Selection(Vec<&'static str>);
 impl Selection {
     /// Parses names separated by commas. No list means all parts.
     pub(super) fn parse(list: Option<&str>) -> cli::Result<Self> {
-        let all: Vec<_> = PARTS.iter().map(|part| part.title()).filter(|name| !name.is_empty()).collect();
-        let Some(list) = list else { return Ok(Self(all)) };
-        let unknown = |name: &str| {
-            let error = Error::invalid("", format!("no such part: {name}; there are {}", all.join(" ")));
-            let subjects = SUBJECTS.iter().flat_map(|(_, subjects)| subjects.split(' '));
-            let Some(meant) = platform::closest(name, all.iter().copied().chain(subjects)) else {
-                return error;
-            };
-            match SUBJECTS.iter().find(|(_, subjects)| subjects.split(' ').any(|subject| subject == meant)) {
-                Some((part, _)) => error.hint(format!("{meant} belongs to `--part {part}`")),
-                None => error.hint(format!("did you mean `--part {meant}`?")),
-            }
-        };
+        let Some(list) = list else { return Ok(Self(names())) };
 
-        let names: Vec<_> = list.split(',').filter(|name| !name.is_empty()).collect();
-        if names.is_empty() {
-            return Err(Error::invalid("", "--part takes a value"));
+        let mut selected = Vec::new();
+        for name in list.split(',').filter(|name| !name.is_empty()) {
+            let Some(known) = names().into_iter().find(|known| *known == name) else {
+                return Err(unknown_part(name));
+            };
+            selected.push(known);
         }
 
-        let find = |name: &str| all.iter().copied().find(|known| *known == name).ok_or_else(|| unknown(name));
-        names.into_iter().map(find).collect::<Result<_, _>>().map(Self)
+        if selected.is_empty() {
+            return Err(Error::invalid("", "--part takes a value"));
+        }
+        Ok(Self(selected))
     }
 
     /// Returns the selected parts that have no work in this run.
     pub(super) fn idle_parts(&self, run: &Run) -> Vec<&'static str> {
-        let is_idle = |name: &&str| !PARTS.iter().any(|part| part.title() == *name && part.takes_part(run));
-        self.0.iter().copied().filter(is_idle).collect()
+        let has_work = |name: &str| PARTS.iter().any(|part| part.title() == name && part.takes_part(run));
+        self.0.iter().copied().filter(|name| !has_work(name)).collect()
     }
 
     pub(super) fn has(&self, part: &dyn ListedPart<Up>) -> bool {
@@ -144,16 +147,49 @@ impl Selection {
         self.0.iter().all(|name| parts.iter().any(|part| part.title() == *name))
     }
 
+    /// Whether all parts are selected that a change of this key of the document needs.
+    pub(super) fn applies_key(&self, key: &str) -> bool {
+        let owners: Vec<_> = PARTS.iter().copied().filter(|part| part.applies_key(key)).collect();
+        if owners.is_empty() {
+            return self.has_all();
+        }
+        owners.into_iter().all(|part| self.has(part))
+    }
+
+    /// Returns the selected parts in the order of this run.
     pub(super) fn parts(&self, run: &Run) -> Vec<&'static dyn ListedPart<Up>> {
         let mut parts: Vec<_> = PARTS.iter().copied().filter(|part| self.has(*part)).collect();
-        let position =
-            |wanted: &dyn ListedPart<Up>| parts.iter().position(|part| part.title() == wanted.title());
+        let runtime = parts.iter().position(|part| part.title() == Runtime.title());
+        let balancers = parts.iter().position(|part| part.title() == Balancers.title());
+
         // Joined nodes restart containerd in a roll, which needs working balancers.
-        if let (Some(runtime), Some(balancers)) = (position(&Runtime), position(&Balancers))
+        if let Some(runtime) = runtime
+            && let Some(balancers) = balancers
             && !run.hosts().joined().is_empty()
         {
             parts[runtime..=balancers].rotate_right(1);
         }
         parts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Selection;
+
+    #[test]
+    fn a_key_needs_all_parts_that_own_it_or_else_every_part() {
+        for (list, key, is_applied) in [
+            (Some("addons"), "addons[web].version", true),
+            (Some("addons,nodes"), "addons[metallb].version", true),
+            (Some("addons,nodes"), "addons[traefik].version", false),
+            (Some("balancers"), "load_balancing.vrid", true),
+            (Some("balancers"), "load_balancing.listeners[http]", false),
+            (Some("backup"), "cluster.backup.keep", false),
+            (Some("reconfigure"), "cluster.max_pods", false),
+            (None, "cluster.max_pods", true),
+        ] {
+            assert_eq!(Selection::parse(list).unwrap().applies_key(key), is_applied, "{list:?} {key}");
+        }
     }
 }

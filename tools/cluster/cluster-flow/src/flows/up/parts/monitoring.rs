@@ -1,14 +1,16 @@
 //! The part `monitoring`: the server of the role `monitor`, the hosts in Zabbix, and their agents and checks.
 
 use platform::Login;
+use records::host_files::MONITOR_DOCUMENT;
 
 use crate::flows::up::{Up, sections, servers, zabbix_server};
 use crate::hosts::Hosts;
-use crate::local::words;
+use crate::options::words;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{HostFile, NO_TIME_LIMIT, Remote};
 use crate::reply::Reply;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const SECTION: &str = "monitoring";
 const POLLER_COMMANDS: &[&str] = &["redfish-metrics", "ipmi-metrics", "thresh", "zbx-lld"];
@@ -39,8 +41,12 @@ impl Part<Up> for Monitoring {
         "monitoring"
     }
 
+    fn keys(&self) -> &'static [&'static str] {
+        &["monitoring."]
+    }
+
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().monitoring.is_some() || run.has_remains_of(self.name())
+        run.platform().monitoring.is_some() || run.any_host(|host| host.has_agents(SECTION))
     }
 
     fn commands(&self, run: &Run) -> Commands {
@@ -152,19 +158,25 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Secrets, verb: Verb) -> Outco
         run.provide_commands(&poller, POLLER_COMMANDS)?;
     }
 
-    let (for_all, for_poller): (Vec<_>, Vec<_>) =
-        secrets.of_agents.into_iter().partition(|file| !file.name().starts_with("agents/bmc-"));
-    let (for_all, for_control_planes): (Vec<_>, Vec<_>) =
-        for_all.into_iter().partition(|file| !file.name().starts_with("agents/notify-"));
-    run.send(&hosts, &for_all)?;
-    run.send(&hosts.control_planes(), &for_control_planes)?;
-    run.send(&poller, &for_poller)?;
+    send_secrets(run, &hosts, &poller, secrets.of_agents)?;
     sections::converge_agents(run, &hosts, SECTION, verb)?;
 
     if verb == Verb::Apply {
         await_values(run, &hosts)?;
     }
     Ok(())
+}
+
+/// The BMCs' logins go only to the poller, and those for alarms only to the control planes.
+fn send_secrets(run: &mut Run, hosts: &Hosts, poller: &Hosts, files: Vec<HostFile>) -> Outcome {
+    let (for_poller, others): (Vec<_>, Vec<_>) =
+        files.into_iter().partition(|file| file.name().starts_with("agents/bmc-"));
+    let (for_control_planes, for_all): (Vec<_>, Vec<_>) =
+        others.into_iter().partition(|file| file.name().starts_with("agents/notify-"));
+
+    run.send(hosts, &for_all)?;
+    run.send(&hosts.control_planes(), &for_control_planes)?;
+    run.send(poller, &for_poller)
 }
 
 /// Looks up where the control planes send their own mail, if the document names no server.
@@ -188,11 +200,7 @@ fn notify(run: &mut Run, subcommand: &str) -> Outcome {
 fn test_direct_alarm(run: &mut Run, hosts: &Hosts) -> Outcome {
     let control_planes = run.available(&hosts.control_planes());
     let Some((_, host)) = control_planes.one_by_one().next() else { return Ok(()) };
-    run.step(
-        &host,
-        &Remote::command("bareplane", "monitor")
-            .args(["--test-alarm", "/etc/bareplane/agents/platform.json"]),
-    )
+    run.step(&host, &Remote::command("bareplane", "monitor").args(["--test-alarm", MONITOR_DOCUMENT]))
 }
 
 fn await_values(run: &mut Run, hosts: &Hosts) -> Outcome {

@@ -6,9 +6,10 @@ use super::Upgrade;
 use crate::flows::up::addon_files::{self, StagedAddon};
 use crate::flows::up::{Up, calico, images};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Remote, SHARED_DIR};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const RELEASES: &str = "https://raw.githubusercontent.com/projectcalico/calico";
 const MANIFEST_FIX: &str = "download it, and give it with cluster.cni.manifest or --calico; if you install Calico \
@@ -21,6 +22,10 @@ impl Part<Up> for Network {
 
     fn name(&self) -> &'static str {
         "network"
+    }
+
+    fn subjects(&self) -> &'static [&'static str] {
+        &["cni", "calico", "dns"]
     }
 
     fn commands(&self, run: &Run) -> Commands {

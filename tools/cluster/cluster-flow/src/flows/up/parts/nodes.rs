@@ -4,9 +4,10 @@ use platform::{Role, Selinux};
 
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, NO_TIME_LIMIT, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 pub(in crate::flows::up) struct NodePreparation;
 
@@ -15,6 +16,22 @@ impl Part<Up> for NodePreparation {
 
     fn name(&self) -> &'static str {
         "nodes"
+    }
+
+    /// These add-ons have ports on the hosts.
+    fn keys(&self) -> &'static [&'static str] {
+        &[
+            "firewall",
+            "load_balancing.listeners",
+            "addons[metallb]",
+            "addons[elastic]",
+            "addons[kafka]",
+            "addons[traefik]",
+        ]
+    }
+
+    fn subjects(&self) -> &'static [&'static str] {
+        &["firewall", "swap", "sysctl"]
     }
 
     fn commands(&self, _: &Run) -> Commands {

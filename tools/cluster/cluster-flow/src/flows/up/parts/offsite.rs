@@ -2,14 +2,16 @@
 
 use platform::Role;
 use records::Action;
+use records::host_files::AGENTS_DIR;
 
 use crate::findings::change;
 use crate::flows::up::{Up, sections};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, HostFile, NO_TIME_LIMIT, Remote};
 use crate::reply::Hosted;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const SECTION: &str = "backup";
 /// Succeeds if the last verified copy is newer than the settings and keys.
@@ -25,8 +27,13 @@ impl Part<Up> for Offsite {
         "offsite"
     }
 
+    fn keys(&self) -> &'static [&'static str] {
+        &["cluster.backup"]
+    }
+
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().offsite().is_some() || run.has_remains_of(self.name())
+        run.platform().offsite().is_some()
+            || run.any_host(|host| host.has_file(&format!("{AGENTS_DIR}/backup.json")))
     }
 
     fn commands(&self, _: &Run) -> Commands {
@@ -75,8 +82,7 @@ fn converge(run: &mut Run, hosts: &Hosts, files: &[HostFile], verb: Verb) -> Out
             continue;
         }
 
-        let copy =
-            [Hosted { host: Some(name.to_owned()), inner: change(name, &offsite.url, Action::Create) }];
+        let copy = [Hosted::on(name, change(name, &offsite.url, Action::Create))];
         if verb == Verb::Plan {
             run.report_unresolved(&copy);
         } else if run.try_output(&host, &back_up)?.is_some() && run.try_output(&host, &is_copied)?.is_some() {

@@ -5,9 +5,10 @@ use platform::Role;
 use super::repositories::{self, Repositories};
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::{NO_TIME_LIMIT, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 pub(in crate::flows::up) struct Packages;
 

@@ -3,9 +3,10 @@
 use super::{Addons, Init, Network, Reconfigure, Upgrade, network};
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Part, Parts};
 use crate::remote::{Arg, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 /// The exemptions of a running cluster precede the roll of its API servers. Those of a new one follow `init`.
 #[derive(PartialEq, Eq)]
@@ -40,7 +41,9 @@ impl Part<Up> for PodSecurity {
         }
         let findings = run.query(seed, &command(run, "check"))?.findings()?;
         let is_ready = findings.is_empty();
-        run.forbid_failures(findings);
+        for finding in run.separate_warnings(findings) {
+            up.drift.add_other(finding);
+        }
         Ok(is_ready)
     }
 

@@ -5,11 +5,23 @@ use records::Status;
 use super::Verify;
 use crate::flows::up::{Up, comparison};
 use crate::hosts::Hosts;
+use crate::outcome::Outcome;
 use crate::part::Part;
-use crate::reply::Hosted;
-use crate::run::{Outcome, Run};
+use crate::reply::{HostFinding, Hosted};
+use crate::run::Run;
 
-pub(super) struct Recheck;
+pub(in crate::flows::up) struct Recheck;
+
+impl Recheck {
+    /// Whether this part repeats the comparison that the finding is from, so that the preflight need not report it.
+    pub(in crate::flows::up) fn repeats(run: &Run, finding: &HostFinding) -> bool {
+        Self.is_needed(run) && lacks_result(finding)
+    }
+}
+
+fn lacks_result(finding: &HostFinding) -> bool {
+    finding.status == Status::Unknown
+}
 
 impl Part<Up> for Recheck {
     /// The nodes whose API server has not responded. An earlier part may bring it back.
@@ -28,8 +40,7 @@ impl Part<Up> for Recheck {
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Hosts> {
-        let unknown: Vec<_> =
-            run.findings.differences.extract_if(.., |finding| finding.status == Status::Unknown).collect();
+        let unknown: Vec<_> = up.differences(run).filter(|finding| lacks_result(finding)).cloned().collect();
         up.expects_change |= !unknown.is_empty();
         Ok(hosts.named(unknown.iter().map(Hosted::host)))
     }
@@ -42,7 +53,8 @@ impl Part<Up> for Recheck {
         if run.has_rolled || up.selects(&Verify) {
             run.verify_traffic()?;
         }
-        comparison::compare_settings(run, up, &unanswered)?;
+        let findings = comparison::compare_settings(run, up, &unanswered)?;
+        run.findings.differences.extend(findings);
         run.report_differences()
     }
 }

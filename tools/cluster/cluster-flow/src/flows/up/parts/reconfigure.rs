@@ -4,22 +4,24 @@
 //! The cluster's `ConfigMaps` follow each roll, so that they only ever hold settings with which the nodes have started.
 
 use platform::Role;
-use records::{Action, Change, Severity, Status};
+use records::{Action, Change, Severity};
 
 use crate::findings::change;
 use crate::flows::up::{Up, comparison, kubelet_certificates};
 use crate::hosts::Hosts;
-use crate::local::words;
+use crate::options::words;
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::{Arg, NO_TIME_LIMIT, Remote};
 use crate::reply::{HostFinding, Hosted, Reply};
-use crate::roll::Roll;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::{Roll, Run};
 
 const TOOL: &str = "kubeadm-reconfigure";
 const ROLL: &str = "reconfigure";
 /// A new key is added, then used for writing, and then the old one is removed.
 const KEY_ROUNDS: usize = 3;
+/// The value of `current` in a finding about a rollout that does not advance.
+const STALLED: &str = "stalled";
 const EXPORTED_KEYS: Arg = Arg::InRunDir("encryption.keys");
 
 #[derive(Default)]
@@ -40,16 +42,20 @@ impl Part<Up> for Reconfigure {
         "reconfigure"
     }
 
+    fn subjects(&self) -> &'static [&'static str] {
+        &["encryption", "audit", "oidc", "pod_security", "kubelet_certificates", "api_server"]
+    }
+
     fn hosts(&self, run: &Run, _: &Up) -> Hosts {
         run.selected().joined()
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Option<SettingsPlan>> {
-        if up.comparison.is_none() || !run.is_running() || run.findings.is_forbidden() {
+        if up.comparison.is_none() || !run.is_running() || up.is_forbidden(run) {
             return Ok(None);
         }
 
-        let differing = run.findings.differences.iter().map(Hosted::host);
+        let differing: Vec<_> = up.differences(run).map(Hosted::host).collect();
         let nodes = hosts.named(hosts.control_planes().names().chain(differing)).without(&up.resumed);
         let mut plan = SettingsPlan { nodes: nodes.clone(), ..SettingsPlan::default() };
         let of_nodes = run.start_on(&nodes, &command(up, Verb::Plan, &["--only", "node"]))?;
@@ -60,11 +66,20 @@ impl Part<Up> for Reconfigure {
         let with_new_keys = hosts.filter(|host| plan.has_new_keys && host.has_role(Role::ControlPlane));
         let changing = hosts.named(plan.changes.iter().map(Hosted::host).chain(with_new_keys.names()));
         findings.extend(plan.add(&run.finish_query(of_cluster)?)?);
-        plan.replace_differences(run, findings);
-        if plan.has_new_keys && !run.findings.is_forbidden() {
+
+        if !plan.changes.is_empty() {
+            up.drift.leave_to_reconfigure(&plan.nodes, !plan.seed(run).is_empty());
+        }
+        for finding in findings {
+            if plan.must_report(run, &finding) {
+                run.findings.differences.push(finding);
+            }
+        }
+
+        if plan.has_new_keys && !up.is_forbidden(run) {
             require_all_control_planes(run);
         }
-        if !run.findings.is_forbidden() && !changing.is_empty() {
+        if !up.is_forbidden(run) && !changing.is_empty() {
             run.guard_roll(&changing, ROLL, &[])?;
         }
 
@@ -84,11 +99,12 @@ impl Part<Up> for Reconfigure {
     }
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, plan: Option<SettingsPlan>) -> Outcome {
+        let Some(mut plan) = plan else { return Ok(()) };
         // Nodes in mid-upgrade were not planned, so they are rolled in any case.
-        let is_due = |plan: &SettingsPlan| {
-            !plan.changes.is_empty() || up.has_unfinished_roll(ROLL) || !up.resumed.is_empty()
-        };
-        let Some(mut plan) = plan.filter(is_due) else { return Ok(()) };
+        if plan.changes.is_empty() && !up.has_unfinished_roll(ROLL) && up.resumed.is_empty() {
+            return Ok(());
+        }
+
         plan.nodes = hosts.named(plan.nodes.names().chain(up.resumed.names()));
         kubelet_certificates::prepare(run, &plan.changes, |run| plan.roll(run, up, hosts, &[], &[]))?;
         plan.roll(run, up, hosts, &[], &[])?;
@@ -96,12 +112,26 @@ impl Part<Up> for Reconfigure {
             plan.rotate_keys(run, up, &hosts.control_planes())?;
         }
 
-        comparison::compare_settings(run, up, &plan.nodes)
+        let findings = comparison::compare_settings(run, up, &plan.nodes)?;
+        run.findings.differences.extend(findings);
+        Ok(())
     }
 }
 
 fn command(up: &Up, verb: Verb, options: &[&str]) -> Remote {
     Remote::command(TOOL, verb).args(options.iter().copied()).args(up.kubeadm.node_args())
+}
+
+/// Returns the change of encryption keys that a finding stands for.
+fn key_change(finding: &HostFinding) -> Hosted<Change> {
+    let current = finding.current.as_deref().unwrap_or("none");
+    let want = finding.want.as_deref().unwrap_or("none");
+    let inner = Change {
+        diff: Some(format!("-providers: {current}\n+providers: {want}\n")),
+        path: finding.file.clone(),
+        ..change(&finding.target, "", Action::Update)
+    };
+    Hosted { host: finding.host.clone(), inner }
 }
 
 fn require_all_control_planes(run: &mut Run) {
@@ -120,51 +150,37 @@ impl SettingsPlan {
         self.nodes.named(run.seed().names())
     }
 
-    /// Adds the changes of a plan, and returns its findings. Keys take several rolls, so a node reports them as a finding.
+    /// Adds the changes of a plan, and returns its findings about settings.
     fn add(&mut self, reply: &Reply) -> Outcome<Vec<HostFinding>> {
         self.changes.extend(reply.changes()?);
-        let mut findings = reply.findings()?;
-        findings.retain(|finding| finding.check != "kubernetes-version");
 
-        let is_key_change = |finding: &mut HostFinding| {
-            finding.check == "encryption" && finding.severity != Severity::Critical
-        };
-        for finding in findings.extract_if(.., is_key_change) {
-            let [current, want] =
-                [&finding.current, &finding.want].map(|text| text.as_deref().unwrap_or("none"));
-            let diff = Some(format!("-providers: {current}\n+providers: {want}\n"));
-            let inner =
-                Change { diff, path: finding.file.clone(), ..change(&finding.target, "", Action::Update) };
-            self.changes.push(Hosted { host: finding.host, inner });
-            self.has_new_keys = true;
+        let mut findings = Vec::new();
+        for finding in reply.findings()? {
+            match finding.check.as_str() {
+                // Versions are a matter of the comparison, and of the part `upgrade`.
+                "kubernetes-version" => {}
+                // Keys take several rolls, so a node reports them as a finding.
+                "encryption" if finding.severity != Severity::Critical => {
+                    self.changes.push(key_change(&finding));
+                    self.has_new_keys = true;
+                }
+                _ => findings.push(finding),
+            }
         }
-
         Ok(findings)
     }
 
-    /// Removes the comparison's findings that this plan resolves, and adds those that would remain.
-    fn replace_differences(&self, run: &mut Run, mut findings: Vec<HostFinding>) {
-        if self.changes.is_empty() {
-            // The comparison has reported the others.
-            findings.retain(|finding| {
-                finding.severity == Severity::Critical || finding.current.as_deref() == Some("stalled")
-            });
-        } else {
-            let has_seed = !self.seed(run).is_empty();
-            let planned = self.nodes.name_set();
-            run.findings.differences.retain(|finding| {
-                let is_shared = ["kube-proxy", "kubeadm-config"].contains(&finding.check.as_str());
-                let is_resolved = ["kubeadm-init", "kubeadm-join"].contains(&finding.tool.as_str())
-                    && finding.status != Status::Unknown
-                    && planned.contains(finding.host())
-                    && (has_seed || !is_shared);
-                !is_resolved
-            });
-            // An apply compares again at its end.
-            findings.retain(|finding| run.is_plan() || finding.severity == Severity::Critical);
+    /// Whether the preflight reports this finding of the plan.
+    fn must_report(&self, run: &Run, finding: &HostFinding) -> bool {
+        if finding.severity == Severity::Critical {
+            return true;
         }
-
-        run.findings.differences.extend(findings);
+        if self.changes.is_empty() {
+            // The comparison reports the others.
+            return finding.current.as_deref() == Some(STALLED);
+        }
+        // An apply compares again at its end.
+        run.is_plan()
     }
 
     /// Changes each node that needs it, and then the cluster's objects.
@@ -195,9 +211,9 @@ impl SettingsPlan {
         let next = run.work.path("next.keys");
         for _ in 0..=KEY_ROUNDS {
             let current = fetch_keys(run)?;
-            let reply = run.local(
-                &[words(&[TOOL, "next-keys", "--out", &next, &run.work.snapshot()]), current].concat(),
-            )?;
+            let mut next_keys = words(&[TOOL, "next-keys", "--out", &next, &run.work.snapshot()]);
+            next_keys.extend(current);
+            let reply = run.local(&next_keys)?;
             if reply.status == 0 {
                 return Ok(());
             }

@@ -2,11 +2,19 @@
 
 use crate::flows::up::{Up, sections};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 pub(in crate::flows::up) struct Renewal;
+
+impl Renewal {
+    /// Whether any host has the timer.
+    pub(in crate::flows::up) fn is_installed(run: &Run) -> bool {
+        run.any_host(|host| host.has_agents(Self.name()))
+    }
+}
 
 impl Part<Up> for Renewal {
     type Checked = ();
@@ -15,8 +23,12 @@ impl Part<Up> for Renewal {
         "renewal"
     }
 
+    fn subjects(&self) -> &'static [&'static str] {
+        &["certificate_renewal"]
+    }
+
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().cluster.certificate_renewal.is_some() || run.has_remains_of(self.name())
+        run.platform().cluster.certificate_renewal.is_some() || Self::is_installed(run)
     }
 
     fn commands(&self, _: &Run) -> Commands {
@@ -28,10 +40,12 @@ impl Part<Up> for Renewal {
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {
-        let renewal =
-            if up.comparison.is_some() { run.platform().cluster.certificate_renewal.clone() } else { None };
+        if up.comparison.is_none() {
+            return Ok(());
+        }
+        let Some(renewal) = run.platform().cluster.certificate_renewal.clone() else { return Ok(()) };
         let hosts = run.available(hosts);
-        let Some((renewal, (_, host))) = renewal.zip(hosts.one_by_one().next()) else { return Ok(()) };
+        let Some((_, host)) = hosts.one_by_one().next() else { return Ok(()) };
 
         // systemd-analyze also accepts an event that never comes, but then prints no time from now.
         let analysis =

@@ -5,9 +5,10 @@ use records::{Severity, Status};
 use crate::flows::up::Up;
 use crate::flows::up::sources::Nodes;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const RENEWAL_FIX: &str = "before the next upgrade, get the renewed key with cluster-download(1), or give it with --key or --docker-key";
 

@@ -5,11 +5,11 @@ use serde_json::{Map, json};
 
 use crate::flows::up::{Up, sections};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, Remote};
 use crate::reply::{HostFinding, Hosted};
-use crate::roll::Roll;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::{Roll, Run};
 
 const ROLL: &str = "runtime";
 
@@ -22,6 +22,10 @@ impl Part<Up> for Runtime {
 
     fn name(&self) -> &'static str {
         "runtime"
+    }
+
+    fn subjects(&self) -> &'static [&'static str] {
+        &["containerd", "registries", "registry_mirrors"]
     }
 
     fn commands(&self, _: &Run) -> Commands {
@@ -73,7 +77,8 @@ impl Part<Up> for Runtime {
                 .message(format!("{name}: containerd keeps its settings until its findings are resolved"));
         }
 
-        let due = if up.has_unfinished_roll(ROLL) { hosts.joined() } else { due }.without(&blocked);
+        let candidates = if up.has_unfinished_roll(ROLL) { hosts.joined() } else { due };
+        let due = candidates.without(&blocked);
         if due.is_empty() {
             return Ok(());
         }

@@ -5,8 +5,9 @@ use platform::{Failover, Role};
 use super::{Init, Join, Reconfigure};
 use crate::flows::up::{Up, sections};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part, Parts};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const SECTION: &str = "spread";
 
@@ -20,7 +21,7 @@ impl Part<Up> for SpreadTimer {
     }
 
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().cluster.failover == Failover::Fast || run.has_remains_of(SECTION)
+        run.platform().cluster.failover == Failover::Fast || run.any_host(|host| host.has_agents(SECTION))
     }
 
     fn commands(&self, _: &Run) -> Commands {
@@ -30,7 +31,11 @@ impl Part<Up> for SpreadTimer {
     /// It comes with the parts that apply the key's other settings.
     fn hosts(&self, run: &Run, up: &Up) -> Hosts {
         let parts: &Parts<Up> = &[&Reconfigure, &Init, &Join];
-        run.selected().control_planes().filter(|_| parts.iter().any(|part| up.selects(*part)))
+        if parts.iter().any(|part| up.selects(*part)) {
+            run.selected().control_planes()
+        } else {
+            Hosts::default()
+        }
     }
 
     fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {

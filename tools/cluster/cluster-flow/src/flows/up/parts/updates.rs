@@ -8,8 +8,9 @@ use serde_json::{Map, Value, json};
 use crate::flows::up::addon_files::StagedAddon;
 use crate::flows::up::{Up, images, sections, servers};
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 pub(super) const ADDON: &str = "image-updates";
 const NAMESPACE: &str = "bareplane-updates";
@@ -25,8 +26,16 @@ impl Part<Up> for Updates {
         "updates"
     }
 
+    fn keys(&self) -> &'static [&'static str] {
+        &["image_updates"]
+    }
+
+    fn subjects(&self) -> &'static [&'static str] {
+        &["image_updates"]
+    }
+
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().image_updates.is_some() || run.has_remains_of(self.name())
+        run.platform().image_updates.is_some() || run.any_host(|host| host.addons().any(|name| name == ADDON))
     }
 
     fn hosts(&self, run: &Run, _: &Up) -> Hosts {
@@ -34,11 +43,11 @@ impl Part<Up> for Updates {
     }
 
     fn preflight(&self, run: &mut Run, _: &mut Up, _: &Hosts) -> Outcome<StagedAddon> {
-        let job = run.platform().image_updates.as_ref().map(|_| update_job(run.platform()));
-        let manifest = job.and_then(|job| run.or_local_problem(job)).map(|job| format!("{job:#}\n"));
+        let mut manifest = None;
         if let Some(updates) = run.platform().image_updates.clone()
-            && manifest.is_some()
+            && let Some(job) = run.or_local_problem(update_job(run.platform()))
         {
+            manifest = Some(format!("{job:#}\n"));
             images::look_up(run, "image_updates.image", &updates.image)?;
             servers::try_charts_login(run, &updates.branch)?;
         }

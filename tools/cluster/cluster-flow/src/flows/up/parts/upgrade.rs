@@ -10,12 +10,11 @@ use super::network;
 use crate::flows::up::sources::Nodes;
 use crate::flows::up::{Up, calico};
 use crate::hosts::Hosts;
-use crate::options::option;
+use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::{Arg, NO_TIME_LIMIT, Negative, Remote};
 use crate::reply::Hosted;
-use crate::roll::Roll;
-use crate::run::{Outcome, Run, Verb};
+use crate::run::{Roll, Run};
 
 const ROLL: &str = "upgrade";
 const MANIFEST_DIR: &str = "/etc/kubernetes/manifests/";
@@ -46,9 +45,8 @@ impl Part<Up> for Upgrade {
         };
 
         // A refusal for a version says more than one of the guard.
-        if !nodes.is_empty()
-            && run.findings.differences.iter().all(|finding| finding.check != "kubernetes-version")
-        {
+        let has_refused_version = up.differences(run).any(|finding| finding.check == "kubernetes-version");
+        if !nodes.is_empty() && !has_refused_version {
             run.guard_roll(&up.upgrading, ROLL, &["--drain"])?;
             check_skew(run, up)?;
         }
@@ -123,10 +121,11 @@ fn apply_until(up: &Up, stage: &str) -> Remote {
 /// An interrupted run with `--select` may have reached the last stage. Its roll would keep that of the control planes out.
 fn end_roll_of_nodes(run: &mut Run, up: &Up) -> Outcome {
     let name = format!("{ROLL}/node");
-    let Some(comparison) = up.comparison.as_ref().filter(|it| it.unfinished_roll.as_ref() == Some(&name))
-    else {
+    let Some(comparison) = &up.comparison else { return Ok(()) };
+    if comparison.unfinished_roll.as_ref() != Some(&name) {
         return Ok(());
-    };
+    }
+
     let nodes = run.hosts().named(comparison.out_of_service.iter().map(String::as_str));
     if nodes.is_empty() {
         return run.node_roll("abort", &run.selected(), &Roll { name, ..Roll::default() }).map(drop);
@@ -150,33 +149,30 @@ fn plan_nodes(run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Vec<Hosted<C
     let reply = run.query(hosts, &command(up, Verb::Plan, []))?;
     let findings = reply.findings()?;
     let changes = reply.changes()?;
-    up.upgrading = hosts.named(changes.iter().map(Hosted::host));
-    up.resumed = up
-        .upgrading
-        .named(findings.iter().filter(|finding| finding.check == "unfinished-upgrade").map(Hosted::host));
 
-    let planned = hosts.name_set();
-    let resumed = up.resumed.name_set();
-    run.findings.differences.retain(|finding| match finding.check.as_str() {
-        "kubernetes-version" => !planned.contains(finding.host()),
-        "membership" => true,
-        _ => !resumed.contains(finding.host()),
-    });
+    let unfinished = findings.iter().filter(|finding| finding.check == "unfinished-upgrade");
+    up.upgrading = hosts.named(changes.iter().map(Hosted::host));
+    up.resumed = up.upgrading.named(unfinished.map(Hosted::host));
+    up.drift.leave_to_upgrade(hosts, &up.resumed);
+
     run.forbid_failures(findings);
     Ok(changes)
 }
 
 fn check_skew(run: &mut Run, up: &Up) -> Outcome {
-    let command = Remote::command("kubeadm-upgrade", "skew")
-        .args(option("select", run.options.select.as_ref().map(|_| run.selector(&run.inventory.selected()))))
-        .for_host();
+    let mut command = Remote::command("kubeadm-upgrade", "skew");
+    if run.options.select.is_some() {
+        command = command.arg(format!("--select={}", run.selector(&run.inventory.selected())));
+    }
+    let command = command.for_host();
+
     let reply = run.try_on(&run.seed(), &command, Negative::Answer)?;
     if reply.status == 0 {
         run.forbid_failures(reply.findings()?);
         return Ok(());
     }
 
-    let is_refused = run.findings.is_forbidden()
+    let is_refused = up.is_forbidden(run)
         || run.findings.missing.iter().any(|finding| finding.severity == Severity::Critical);
 
     // An interrupted kubeadm may have left the only API server down, and only continuing brings it back.

@@ -7,9 +7,10 @@ use platform::Role;
 use super::addons::Addons;
 use crate::flows::up::Up;
 use crate::hosts::Hosts;
+use crate::outcome::{Outcome, Stop, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
-use crate::run::{Outcome, Run, Stop, Verb};
+use crate::run::Run;
 
 /// The time that new nodes get to pull the network plugin's images.
 const NEW_NODE_TIMEOUT: Duration = Duration::from_mins(10);

@@ -5,10 +5,11 @@ use cluster_records::volumes::{ClaimState, HoldPhase};
 use super::{Init, Join};
 use crate::flows::up::{Up, sections};
 use crate::flows::volumes::steps;
-use crate::hosts::Hosts;
+use crate::hosts::{Host, Hosts};
+use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, HostFile, NO_TIME_LIMIT, Remote};
-use crate::run::{Outcome, Run, Verb};
+use crate::run::Run;
 
 const SECTION: &str = "volumes";
 /// The start of the name of each file with a node's own secret key.
@@ -27,7 +28,7 @@ impl Part<Up> for Volumes {
     }
 
     fn is_needed(&self, run: &Run) -> bool {
-        run.platform().offsite().is_some() || run.has_remains_of(SECTION)
+        run.platform().offsite().is_some() || run.any_host(|host| host.has_agents(SECTION))
     }
 
     fn commands(&self, _: &Run) -> Commands {
@@ -113,15 +114,15 @@ impl Part<Up> for LostVolumes {
     }
 
     fn is_needed(&self, run: &Run) -> bool {
-        let has_history = run.is_running() || run.has_remains_of("restore") || run.has_remains_of("access");
+        let has_history = run.is_running()
+            || run.any_host(Host::has_unfinished_restore)
+            || run.any_host(Host::has_saved_access);
         run.platform().offsite().is_some() && has_history && !run.is_plan()
     }
 
     fn hosts(&self, run: &Run, up: &Up) -> Hosts {
         let is_joining = up.selects(&Init) || up.selects(&Join);
-        run.selected()
-            .nodes()
-            .filter(|host| (is_joining && !host.has_joined()) || host.has_remains_of("access"))
+        run.selected().nodes().filter(|host| (is_joining && !host.has_joined()) || host.has_saved_access())
     }
 
     fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {

@@ -2,24 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use super::Run;
 use crate::hosts::{Failure, Host, Hosts};
+use crate::remote::Negative;
 use crate::reply::{HostResult, Outline, Reply};
-use crate::run::Run;
-
-const MAX_NAMED_HOSTS: usize = 5;
-
-/// The meaning of a command's status 1.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Negative {
-    /// A pending change in a plan, and a failure in an apply.
-    PendingChange,
-    /// As `PendingChange`, but an apply continues unless a step has failed.
-    Finding,
-    /// A failure, also in a plan.
-    Failure,
-    /// An answer that the caller evaluates.
-    Answer,
-}
+use crate::text::abridge;
 
 impl Run {
     /// Returns the hosts' records with the results of those that failed without one, and the status with which the
@@ -32,38 +19,32 @@ impl Run {
         for line in reply.text.lines() {
             let outline = Outline::parse(line);
             let result = if outline.record == "ssh-result" {
-                Some(serde_json::from_str::<HostResult>(line))
+                serde_json::from_str::<HostResult>(line).ok()
             } else {
                 None
             };
-            if let Some(Ok(result)) = &result {
-                silent.remove(result.host.as_str());
-            }
-
-            match result {
-                Some(Ok(result)) if result.error.is_none() => {}
-                Some(Ok(result)) => {
-                    if !result.is_negative() || result.stderr.is_some() {
-                        text.extend([line, "\n"]);
-                    }
-                    failed.push(result);
+            let Some(result) = result else {
+                text.extend([line, "\n"]);
+                if outline.is_failed_step() {
+                    failed_steps.extend(outline.host);
                 }
-                _ => text.extend([line, "\n"]),
-            }
+                continue;
+            };
 
-            if outline.is_failed_step() {
-                failed_steps.extend(outline.host);
+            silent.remove(result.host.as_str());
+            if result.error.is_some() {
+                // A plain "no" is explained by the command's own records.
+                if !result.is_negative() || result.stderr.is_some() {
+                    text.extend([line, "\n"]);
+                }
+                failed.push(result);
             }
         }
 
         let mut status = reply.status;
         if !failed.is_empty() {
-            failed.retain(|result| match negative {
-                _ if !result.is_negative() => true,
-                Negative::Failure => true,
-                Negative::Answer => false,
-                Negative::PendingChange => !self.is_plan(),
-                Negative::Finding => !self.is_plan() && failed_steps.contains(&result.host),
+            failed.retain(|result| {
+                !result.is_negative() || self.is_failure(negative, failed_steps.contains(&result.host))
             });
             status = self.evaluate_failures(&failed);
             self.findings.is_unresolved |= status == 0 && negative != Negative::Answer;
@@ -74,6 +55,16 @@ impl Run {
             status = 3;
         }
         Reply { text, messages: String::new(), status }
+    }
+
+    /// Whether status 1 of a command is a failure.
+    fn is_failure(&self, negative: Negative, has_failed_step: bool) -> bool {
+        match negative {
+            Negative::Failure => true,
+            Negative::Answer => false,
+            Negative::PendingChange => !self.is_plan(),
+            Negative::Finding => !self.is_plan() && has_failed_step,
+        }
     }
 
     /// After the logins, the failure of a host that is only a worker ends the run for that host alone.
@@ -115,20 +106,20 @@ impl Run {
         let mut was_hidden = false;
         for line in text.lines() {
             let own = line.strip_prefix("ssh-fan: ").unwrap_or_default();
-            match own.split_once(": ").filter(|(host, _)| names.contains(host)) {
-                Some((host, message)) => {
-                    was_hidden = is_expected(message) || (was_hidden && message.starts_with("hint: "));
-                    match by_host.last_mut() {
-                        _ if was_hidden => {}
-                        Some((last, messages)) if *last == host => messages.push(message),
-                        _ => by_host.push((host, vec![message])),
-                    }
+            let Some((host, message)) = own.split_once(": ").filter(|(host, _)| names.contains(host)) else {
+                if !is_count_of_hosts(own) {
+                    output.push(line.to_owned());
                 }
-                // The flow names the hosts that ssh-fan only counts.
-                None if own.starts_with("reaching the hosts: ")
-                    || (own.starts_with(|first: char| first.is_ascii_digit()) && own.contains(" hosts ")) => {
-                }
-                None => output.push(line.to_owned()),
+                continue;
+            };
+
+            was_hidden = is_expected(message) || (was_hidden && message.starts_with("hint: "));
+            if was_hidden {
+                continue;
+            }
+            match by_host.last_mut() {
+                Some((last, messages)) if *last == host => messages.push(message),
+                _ => by_host.push((host, vec![message])),
             }
         }
 
@@ -141,21 +132,18 @@ impl Run {
         }
         for (messages, hosts) in shared {
             let label = format!("{}: {}: ", self.flow, abridge(&hosts));
-            let labelled = |message: &&str| {
-                format!("{}{message}", if message.starts_with("hint: ") { "" } else { &label })
-            };
-            output.extend(messages.iter().map(labelled));
+            for message in messages {
+                let start = if message.starts_with("hint: ") { "" } else { &label };
+                output.push(format!("{start}{message}"));
+            }
         }
 
         self.report.messages(&output.join("\n"));
     }
 }
 
-pub(crate) fn abridge(names: &[&str]) -> String {
-    match names.split_at_checked(MAX_NAMED_HOSTS) {
-        Some((named, others)) if others.len() > 1 => {
-            format!("{} and {} more", named.join(", "), others.len())
-        }
-        _ => names.join(", "),
-    }
+/// Whether a message of ssh-fan only counts the hosts that have failed, which the flow names.
+fn is_count_of_hosts(message: &str) -> bool {
+    let starts_with_number = message.starts_with(|first: char| first.is_ascii_digit());
+    message.starts_with("reaching the hosts: ") || (starts_with_number && message.contains(" hosts "))
 }

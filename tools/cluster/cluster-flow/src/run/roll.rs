@@ -3,11 +3,11 @@
 use cluster_records::RollStatus;
 use records::{Severity, Status};
 
+use super::Run;
 use crate::hosts::{Host, Hosts};
-use crate::local::words;
-use crate::options::flag;
+use crate::options::words;
+use crate::outcome::{Outcome, Stop, Verb};
 use crate::remote::{Arg, NO_TIME_LIMIT, Remote, SHARED_DIR};
-use crate::run::{Outcome, Run, Stop, Verb};
 
 #[derive(Default)]
 pub(crate) struct Roll {
@@ -62,13 +62,12 @@ impl Run {
             line.push(format!("--name={}", roll.name));
         }
 
-        let downtime = flag("allow-downtime", self.options.allow_downtime)
-            .into_iter()
-            .filter(|flag| !roll.options.contains(flag));
-        line.extend(
-            [self.options.ssh_words(), downtime.collect(), self.roll_options.clone(), roll.options.clone()]
-                .concat(),
-        );
+        line.extend(self.options.ssh_words());
+        if self.options.allow_downtime && !roll.options.iter().any(|option| option == "--allow-downtime") {
+            line.push("--allow-downtime".into());
+        }
+        line.extend_from_slice(&self.roll_options);
+        line.extend_from_slice(&roll.options);
         line.extend(words(&["--snapshot", &self.work.snapshot(), &self.document.path]));
 
         if let Some(args) = roll.step.as_ref().map(Remote::to_args) {
@@ -127,7 +126,9 @@ impl Run {
         let line =
             self.prepare_roll("status", &self.selected(), &Roll { name: name.into(), ..Roll::default() })?;
         let reply = self.local_silently(&line, None)?;
-        let status = reply.records("roll")?.pop().filter(|_| reply.status == 1);
+        let record = reply.records("roll")?.pop();
+
+        let status = if reply.status == 1 { record } else { None };
         if reply.status != 0 && status.is_none() {
             self.report.messages(&reply.messages);
             let why = "not checked whether a roll is unfinished, with a node out of service";
@@ -144,21 +145,22 @@ impl Run {
             &Roll { name: name.into(), options: words(options), step: None },
         )?;
         let reply = self.local(&line)?;
-        let mut findings = reply.findings()?;
-        let warnings: Vec<_> = findings.extract_if(.., |finding| finding.status == Status::Warn).collect();
-
-        findings.retain(|finding| finding.is_failing());
-        if reply.status != 0 && findings.is_empty() {
+        let (warnings, others): (Vec<_>, Vec<_>) =
+            reply.findings()?.into_iter().partition(|finding| finding.status == Status::Warn);
+        let failures: Vec<_> = others.into_iter().filter(|finding| finding.is_failing()).collect();
+        if reply.status != 0 && failures.is_empty() {
             return self.stop_with(&reply);
         }
 
         self.report.records(&warnings);
-        for finding in &mut findings {
+        for mut finding in failures {
             finding.severity = Severity::Critical;
+            if self.is_plan() {
+                self.findings.missing.push(finding);
+            } else {
+                self.findings.differences.push(finding);
+            }
         }
-
-        if self.is_plan() { &mut self.findings.missing } else { &mut self.findings.differences }
-            .extend(findings);
         Ok(())
     }
 }

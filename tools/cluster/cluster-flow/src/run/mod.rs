@@ -1,54 +1,44 @@
 //! One run of a flow, from reading the document to removing its files.
+//!
+//! [`Run`] holds the state, and each submodule adds the methods of one subject.
+
+mod directory;
+mod fan_out;
+mod findings;
+mod history;
+mod identity;
+mod local;
+mod login;
+mod programs;
+mod results;
+mod roll;
+mod selection;
+mod verification;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cli::Error;
 use platform::{Platform, Risk, SafeDefault};
 
+use self::directory::HostDirs;
+use self::fan_out::RemoteCall;
+use self::history::History;
+pub(crate) use self::local::install_hint;
+pub(crate) use self::roll::Roll;
 use crate::document::Document;
 use crate::findings::Findings;
-use crate::history::History;
 use crate::hosts::{Failure, Hosts};
-use crate::local::WorkDir;
 use crate::options::{Options, option};
-use crate::remote::{HostDirs, Remote, RemoteCall};
+use crate::outcome::{Outcome, Stop};
+use crate::remote::Remote;
 use crate::report::{Lines, Report};
 use crate::system::System;
 use crate::text::plural;
+use crate::work_dir::WorkDir;
 
 const NOTICE_DELAY: Duration = Duration::from_secs(10);
-
-/// The reason for which a flow does not continue.
-#[derive(Debug)]
-pub(crate) enum Stop {
-    Error(Error),
-    /// The flow ends with this status. The reason has been printed.
-    Status(u8),
-    Signal(u8),
-}
-
-impl From<Error> for Stop {
-    fn from(error: Error) -> Self {
-        Self::Error(error)
-    }
-}
-
-pub(crate) type Outcome<T = ()> = Result<T, Stop>;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verb {
-    Plan,
-    Apply,
-}
-
-impl Verb {
-    pub(crate) fn as_str(self) -> &'static str {
-        if self == Self::Plan { "plan" } else { "apply" }
-    }
-}
 
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Run {

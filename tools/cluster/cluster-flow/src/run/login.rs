@@ -1,67 +1,18 @@
 //! Logs in to the hosts, reads their state, and takes the cluster's lock.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::path::Path;
 
 use cluster_records::SshError;
 use records::Status;
-use serde::Deserialize;
 
-use crate::hosts::{Host, Hosts};
-use crate::identity::Machine;
+use super::Run;
+use crate::hosts::{Host, HostState, Hosts};
 use crate::lock::LockRequest;
 use crate::options::Options;
+use crate::outcome::Outcome;
 use crate::remote::Remote;
 use crate::reply::{HostFinding, HostResult, Outline, Reply};
-use crate::run::{Outcome, Run};
-
-/// The record of `host.sh state`.
-#[derive(Clone, Deserialize)]
-pub(crate) struct HostState {
-    #[serde(rename = "joined")]
-    pub(crate) has_joined: bool,
-    /// The CA certificate that the host trusts, in base64.
-    pub(crate) ca: String,
-    uid: u32,
-    #[serde(default, rename = "roll")]
-    pub(crate) has_unfinished_roll: bool,
-    /// The optional parts that were applied to the host, separated by spaces.
-    #[serde(default)]
-    sections: String,
-    /// The virtual addresses that the host holds.
-    #[serde(default)]
-    pub(crate) vips: Vec<IpAddr>,
-    /// The API's `HOST:PORT` in the node's kubeconfig; empty without one.
-    #[serde(default)]
-    pub(crate) endpoint: String,
-    /// Some flags of the control plane, each as `POD--NAME=VALUE`, separated by spaces.
-    #[serde(default)]
-    flags: String,
-    pub(crate) machine: Option<Machine>,
-}
-
-impl HostState {
-    /// A login shell may print a banner before the record.
-    fn find(result: &HostResult) -> Option<Self> {
-        if result.error.is_some() {
-            return None;
-        }
-        let mut lines = result.stdout.as_deref()?.lines();
-        serde_json::from_str(lines.find(|line| Outline::parse(line).record == "node-state")?).ok()
-    }
-}
-
-impl Host {
-    /// Returns the value of a flag that `host.sh state` reports, such as `scheduler--profiling`.
-    pub(crate) fn flag(&self, name: &str) -> Option<&str> {
-        self.state.as_ref()?.flags.split(' ').find_map(|flag| flag.strip_prefix(name)?.strip_prefix('='))
-    }
-    /// Whether this host has something that this optional part has installed.
-    pub(crate) fn has_remains_of(&self, part: &str) -> bool {
-        self.state.as_ref().is_some_and(|state| state.sections.split(' ').any(|name| name == part))
-    }
-}
 
 impl Run {
     /// Returns the hosts with their states, their results, and ssh-fan's output.
@@ -74,8 +25,8 @@ impl Run {
             reply.results()?.into_iter().map(|result| (result.host.clone(), result)).collect();
         if results.len() < hosts.len() {
             self.report.messages(&reply.messages);
-            return self
-                .stop_with(&Reply { status: if reply.status < 2 { 3 } else { reply.status }, ..reply });
+            let status = if reply.status < 2 { 3 } else { reply.status };
+            return self.stop_with(&Reply { status, ..reply });
         }
 
         let mut hosts = hosts.clone();
@@ -93,9 +44,9 @@ impl Run {
         for host in hosts.iter().filter(|host| host.state.is_none()) {
             let result = &results[host.name()];
             let is_refused = matches!(result.error, Some(SshError::HostKey | SshError::Auth));
-            if !is_refused
-                && (!is_down(result) || matches!(result.error, Some(SshError::Timeout | SshError::Output)))
-            {
+            let may_have_answered =
+                !is_down(result) || matches!(result.error, Some(SshError::Timeout | SshError::Output));
+            if !is_refused && may_have_answered {
                 let mut finding = self.login_finding(host, result);
                 finding.status = Status::Unknown;
                 finding.why = format!("its machine is not checked: {}", finding.why);
@@ -129,11 +80,20 @@ impl Run {
         }
 
         self.has_logged_in = true;
+
+        self.report_failed_logins(&by_name, &reply);
+        Ok(())
+    }
+
+    /// Leaves out the selected workers that are down, and adds a finding for each other selected host without a login.
+    fn report_failed_logins(&mut self, by_name: &BTreeMap<String, HostResult>, reply: &Reply) {
         let mut down = Vec::new();
         let mut failed = BTreeSet::new();
         for host in self.inventory.selected().filter(|host| host.state.is_none()).iter() {
             let Some(result) = by_name.get(host.name()) else { continue };
-            failed.extend(result.error.and(Some(&result.host)));
+            if result.error.is_some() {
+                failed.insert(&result.host);
+            }
             if host.is_dispensable() && is_down(result) {
                 down.push((result, 3));
             } else {
@@ -148,7 +108,6 @@ impl Run {
         }
 
         self.leave_out(down);
-        Ok(())
     }
 
     /// Refuses the run unless all machines among these hosts are those of their entries. Returns them with their states.
@@ -204,11 +163,6 @@ impl Run {
     pub(crate) fn has_logins(&self) -> bool {
         let selected = self.inventory.selected();
         selected.iter().all(|host| host.state.is_some() || self.left_out.contains_key(host.name()))
-    }
-
-    /// Whether a host has something that this optional part has installed.
-    pub(crate) fn has_remains_of(&self, part: &str) -> bool {
-        self.inventory.iter().any(|host| host.has_remains_of(part))
     }
 
     fn login_finding(&self, host: &Host, result: &HostResult) -> HostFinding {

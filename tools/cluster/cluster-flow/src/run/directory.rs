@@ -4,37 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use cli::Context;
+use records::host_files::STATE_DIR;
 
+use super::Run;
 use super::programs::Programs;
-use super::{Arg, Remote, abridge};
 use crate::hosts::Hosts;
-use crate::run::{Outcome, Run};
-
-/// The parent of the runs' directories. Records and journals name a run's files as if they were here.
-pub(crate) const SHARED_DIR: &str = "/run/bareplane";
-
-/// A file that is ready to be sent, by its path below the run's directory.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct HostFile(String);
-
-impl HostFile {
-    pub(crate) fn document() -> Self {
-        Self("platform.yaml".into())
-    }
-
-    pub(crate) fn name(&self) -> &str {
-        &self.0
-    }
-
-    pub(crate) fn local_name(&self) -> String {
-        format!("files/{}", self.0)
-    }
-
-    /// Returns the directory, with a slash unless it is empty.
-    fn parent(&self) -> &str {
-        self.0.trim_end_matches(|c| c != '/')
-    }
-}
+use crate::outcome::Outcome;
+use crate::remote::{Arg, HostFile, Remote, SHARED_DIR};
+use crate::text::abridge;
 
 /// The directories, files and programs that the run has put on the hosts.
 pub(crate) struct HostDirs {
@@ -62,7 +39,7 @@ impl HostDirs {
 
     /// Returns the directory for files that are too large for /run. The caller creates it.
     pub(crate) fn disk_path(&self) -> String {
-        format!("/var/lib/bareplane/run-{}", self.id)
+        format!("{STATE_DIR}/run-{}", self.id)
     }
 }
 

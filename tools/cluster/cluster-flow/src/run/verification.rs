@@ -2,38 +2,13 @@
 
 use records::Status;
 
+use super::Run;
+use super::fan_out::RemoteCall;
 use crate::hosts::Hosts;
-use crate::part::Part;
-use crate::remote::{ADMIN_CONF, Arg, Negative, Remote, RemoteCall, abridge};
+use crate::outcome::{Outcome, Stop};
+use crate::remote::{ADMIN_CONF, Arg, Negative, Remote};
 use crate::reply::Reply;
-use crate::run::{Outcome, Run, Stop};
-
-/// Sends traffic through the pod network at the end of an apply.
-pub(crate) struct Traffic;
-
-impl<F> Part<F> for Traffic {
-    type Checked = ();
-
-    fn name(&self) -> &'static str {
-        ""
-    }
-
-    fn hosts(&self, run: &Run, _: &F) -> Hosts {
-        run.seed()
-    }
-
-    fn preflight(&self, _: &mut Run, _: &mut F, _: &Hosts) -> Outcome {
-        Ok(())
-    }
-
-    fn plan(&self, _: &mut Run, _: &mut F, _: &Hosts, (): ()) -> Outcome {
-        Ok(())
-    }
-
-    fn apply(&self, run: &mut Run, _: &mut F, _: &Hosts, (): ()) -> Outcome {
-        run.verify_traffic()
-    }
-}
+use crate::text::abridge;
 
 impl Run {
     pub(crate) fn skips_check(&self, name: &str) -> bool {
@@ -104,11 +79,15 @@ impl Run {
 
     /// Waits until the early check has removed its pods, and ignores its result.
     pub(crate) fn discard_early_traffic_check(&mut self) -> Outcome {
-        self.early_traffic_check.take().map_or(Ok(()), |call| call.started.wait().map(drop))
+        if let Some(call) = self.early_traffic_check.take() {
+            call.started.wait()?;
+        }
+        Ok(())
     }
 
     pub(crate) fn verify_traffic(&mut self) -> Outcome {
-        self.findings.is_unresolved |= !self.check_traffic()?;
+        let has_passed = self.check_traffic()?;
+        self.findings.is_unresolved |= !has_passed;
         Ok(())
     }
 
@@ -117,7 +96,10 @@ impl Run {
         if self.report.change_count > 0 {
             self.discard_early_traffic_check()?;
         }
-        let call = self.early_traffic_check.take().map_or_else(|| self.start_traffic_check(), Ok)?;
+        let call = match self.early_traffic_check.take() {
+            Some(call) => call,
+            None => self.start_traffic_check()?,
+        };
         let reply = self.finish_on(call, Negative::Failure)?;
         self.evaluate_verification(&reply)
     }

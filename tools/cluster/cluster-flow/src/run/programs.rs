@@ -7,12 +7,12 @@ use std::fs;
 use cli::Context;
 use serde::Deserialize;
 
-use super::command::Program;
-use super::{Negative, Remote};
+use super::Run;
 use crate::hosts::Hosts;
-use crate::local::words;
+use crate::options::words;
+use crate::outcome::Outcome;
+use crate::remote::{Negative, Program, Remote};
 use crate::reply::Reply;
-use crate::run::{Outcome, Run};
 
 const INSTALL_DIR: &str = "/usr/local/bin";
 

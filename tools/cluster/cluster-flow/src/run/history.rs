@@ -6,9 +6,10 @@ use std::time::SystemTime;
 
 use serde_json::json;
 
+use super::Run;
 use crate::lock::operator;
+use crate::outcome::Outcome;
 use crate::remote::{Arg, Remote};
-use crate::run::{Outcome, Run};
 use crate::text::plural;
 
 pub(crate) struct History {
@@ -44,11 +45,10 @@ impl Run {
 
         let state = if is_complete {
             "done"
+        } else if status >= 128 {
+            "interrupted"
         } else {
-            match status {
-                128.. => "interrupted",
-                _ => "failed",
-            }
+            "failed"
         };
         if !changes.is_empty() {
             self.note(state, &changes).ok();

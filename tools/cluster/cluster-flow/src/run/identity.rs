@@ -7,40 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use records::Status;
-use serde::Deserialize;
 
-use crate::hosts::{Host, Hosts};
-use crate::login::login_command;
+use super::Run;
+use super::login::login_command;
+use crate::hosts::{Host, Hosts, Machine};
+use crate::outcome::Outcome;
 use crate::reply::HostFinding;
-use crate::run::{Outcome, Run};
-
-/// The facts by which a machine is recognised.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-pub(crate) struct Machine {
-    hostname: String,
-    /// Without loopback and link-local addresses.
-    addresses: Vec<IpAddr>,
-    /// Tells running systems apart, also clones of one disk and containers on one kernel.
-    instance: String,
-    /// The cluster's name in the administrator's kubeconfig; empty without one.
-    cluster: String,
-}
-
-impl Machine {
-    /// An adopted cluster may have kubeadm's default name, or one that no document can have, such as `cluster.local`.
-    fn is_of_other_cluster(&self, name: &str) -> bool {
-        let is_label = self.cluster.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
-        is_label && !["", "kubernetes", name].contains(&self.cluster.as_str())
-    }
-
-    pub(crate) fn has_address(&self, address: IpAddr) -> bool {
-        self.addresses.contains(&address)
-    }
-
-    fn short_name(&self) -> String {
-        self.hostname.split('.').next().unwrap_or_default().to_lowercase()
-    }
-}
 
 impl Run {
     /// Returns a finding for each of these hosts, with their states, whose machine is not that of its entry.

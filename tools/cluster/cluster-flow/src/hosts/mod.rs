@@ -1,15 +1,17 @@
 //! The hosts of a run, and sets of them.
 
+mod state;
+
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use cli::{Context, Error};
+use cluster_records::rotation::KEYS_FILE;
 use platform::{Platform, Risk, Role, Selector};
 use records::HostEntry;
+use records::host_files::{ADDON_MARKERS_DIR, RESTORE_DIR, STATE_DIR};
 
-use crate::identity::Machine;
-use crate::login::HostState;
-use crate::run::Run;
+pub(crate) use self::state::{HostState, Machine};
 
 #[derive(Clone)]
 pub(crate) struct Host {
@@ -55,6 +57,45 @@ impl Host {
 
     pub(crate) fn machine(&self) -> Option<&Machine> {
         self.state.as_ref()?.machine.as_ref()
+    }
+
+    /// Returns the value of a flag that `host.sh state` reports, such as `scheduler--profiling`.
+    pub(crate) fn flag(&self, name: &str) -> Option<&str> {
+        let flags = &self.state.as_ref()?.flags;
+        flags.split(' ').find_map(|flag| flag.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    fn files(&self) -> impl Iterator<Item = &str> {
+        self.state.iter().flat_map(|state| state.files.split_whitespace())
+    }
+
+    /// Whether the host had this file at the login. It must be one of those that `host.sh files` looks for.
+    pub(crate) fn has_file(&self, path: &str) -> bool {
+        self.files().any(|file| file == path)
+    }
+
+    /// Whether node-agents has installed the units of this section.
+    pub(crate) fn has_agents(&self, section: &str) -> bool {
+        self.has_file(&format!("/etc/systemd/system/multi-user.target.d/50-bareplane-{section}.conf"))
+    }
+
+    /// Returns the names of the add-ons that were installed from this host.
+    pub(crate) fn addons(&self) -> impl Iterator<Item = &str> {
+        self.files().filter_map(|path| path.strip_prefix(ADDON_MARKERS_DIR)?.strip_prefix('/'))
+    }
+
+    pub(crate) fn has_unfinished_restore(&self) -> bool {
+        self.has_file(&format!("{RESTORE_DIR}/state.json"))
+    }
+
+    /// Whether it holds the list of roles from before a restore, which is still to be reviewed.
+    pub(crate) fn has_saved_access(&self) -> bool {
+        self.has_file(&format!("{STATE_DIR}/access-before-restore"))
+    }
+
+    /// Whether a rotation of the CA has started here, and has not ended.
+    pub(crate) fn has_unfinished_rotation(&self) -> bool {
+        self.has_file(KEYS_FILE)
     }
 
     /// Returns the CA certificate that the host trusted when the run started, in base64.
@@ -172,6 +213,12 @@ impl Hosts {
         self.filter(|host| host.has_role(Role::Monitor))
     }
 
+    /// Returns the first host that has joined, or else the first.
+    pub(crate) fn first_joined_or_first(&self) -> Self {
+        let first = self.iter().min_by_key(|host| !host.has_joined());
+        self.named(first.map(Host::name))
+    }
+
     /// Returns the nodes that had joined when the run started.
     pub(crate) fn joined(&self) -> Self {
         self.filter(Host::has_joined)
@@ -180,52 +227,5 @@ impl Hosts {
     /// Returns the nodes that had not joined when the run started.
     pub(crate) fn new_nodes(&self) -> Self {
         self.filter(|host| host.is_node() && !host.has_joined())
-    }
-}
-
-impl Run {
-    /// Omits the hosts whose login has failed, and the workers that were left out.
-    pub(crate) fn available(&self, hosts: &Hosts) -> Hosts {
-        hosts.filter(|host| {
-            !self.left_out.contains_key(host.name()) && (host.state.is_some() || !self.has_logged_in)
-        })
-    }
-
-    /// Returns the available hosts.
-    pub(crate) fn hosts(&self) -> Hosts {
-        self.available(&self.inventory)
-    }
-
-    /// Returns the available hosts that the run may change.
-    pub(crate) fn selected(&self) -> Hosts {
-        self.hosts().selected()
-    }
-
-    /// Returns the control plane that acts for the cluster: the first that has joined, or else the first.
-    pub(crate) fn seed(&self) -> Hosts {
-        let planes = self.hosts().control_planes();
-        planes.named(planes.iter().min_by_key(|host| !host.has_joined()).map(Host::name))
-    }
-
-    /// Whether the cluster existed when the run started.
-    pub(crate) fn is_running(&self) -> bool {
-        !self.seed().joined().is_empty()
-    }
-
-    /// Whether the cluster exists, or this run creates it.
-    pub(crate) fn has_cluster(&self) -> bool {
-        self.is_running() || (!self.is_plan() && !self.seed().selected().is_empty())
-    }
-
-    /// Returns an expression of inventory(1) for these hosts. It names them or the others, whichever are fewer.
-    pub(crate) fn selector(&self, hosts: &Hosts) -> String {
-        let others = self.inventory.without(hosts);
-        let join = |hosts: &Hosts, separator| hosts.names().collect::<Vec<_>>().join(separator);
-        match (hosts.len(), others.len()) {
-            (0, _) => "name!=*".to_owned(),
-            (_, 0) => "name=*".to_owned(),
-            (count, other_count) if count <= other_count => format!("name={}", join(hosts, " || name=")),
-            _ => format!("name!={}", join(&others, " && name!=")),
-        }
     }
 }
