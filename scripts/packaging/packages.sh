@@ -96,6 +96,9 @@ flow_completion() {
   esac
 }
 
+# cluster_flow_completion FLOW bash|zsh|fish: under a flow's name, cluster-flow generates that flow's completions.
+cluster_flow_completion() (exec -a "$1" "$NATIVE_BIN/cluster-flow" --generate "$2")
+
 # stage_package PACKAGE DEST PREFIX: installs its files below DEST, for use below PREFIX.
 stage_package() (
   package=$1 dest=$2 prefix=$3
@@ -126,8 +129,13 @@ stage_package() (
   for name in $(members "$package" flow); do
     install -D -m 0755 -t "$dest/share/bareplane/scripts" "scripts/$name"
     ln -sfn "../share/bareplane/scripts/$name" "$dest/bin/$name"
-    flow_manual "$name" | install -D -m 0644 /dev/stdin "$dest/share/man/man1/$name.1"
-    completions "$name" flow_completion "$name"
+    if [ "$package" = bareplane-cluster ]; then
+      install -D -m 0644 -t "$dest/share/man/man1" "man/$name.1"
+      completions "$name" cluster_flow_completion "$name"
+    else
+      flow_manual "$name" | install -D -m 0644 /dev/stdin "$dest/share/man/man1/$name.1"
+      completions "$name" flow_completion "$name"
+    fi
   done
   case ${package#bareplane-} in
     common)

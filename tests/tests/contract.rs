@@ -106,8 +106,9 @@ fn short_help_fits_one_screen() {
 #[test]
 fn help_of_flows_fits_80_columns() {
     for flow in common::flows() {
-        let output = Command::new(common::root().join("scripts").join(&flow)).arg("--help").output().unwrap();
-        assert!(output.status.success() && is_narrow(&String::from_utf8_lossy(&output.stdout)), "{flow}");
+        let output = common::flow_command(&flow).arg("--help").output().unwrap();
+        let help = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && help.contains(&flow) && is_narrow(&help), "{flow}");
     }
 }
 

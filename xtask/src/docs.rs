@@ -5,7 +5,7 @@ use std::fmt::Write;
 use std::fs;
 
 use crate::workspace::Workspace;
-use crate::{Report, Result, generated, links, roff};
+use crate::{Report, Result, generated, links, man, roff};
 
 /// The man pages that are not about one command, and their names in `docs/`.
 const TOPIC_PAGES: [(&str, &str); 5] = [
@@ -44,13 +44,18 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
         .filter_map(|(name, rest)| Some((name, rest.split_once(' ')?.1)))
         .collect();
 
-    let man_pages: BTreeMap<String, String> = topics.chain(commands).collect();
+    let cluster_flows = man::cluster_flows(workspace)?;
+    let mut man_pages: BTreeMap<String, String> = topics.chain(commands).collect();
+    man_pages.extend(cluster_flows.iter().map(|name| (format!("{name}.1"), format!("commands/{name}.md"))));
     let mut paths = man_pages.clone();
     paths.extend(flows.keys().map(|name| (format!("{name}.1"), format!("commands/{name}.md"))));
 
     let mut pages =
         vec![("docs/commands/README.md".to_owned(), render_command_index(workspace, &flows, &tasks))];
     for (name, summary) in &flows {
+        if man_pages.contains_key(&format!("{name}.1")) {
+            continue;
+        }
         pages.push((
             format!("docs/commands/{name}.md"),
             render_flow(name, summary, &read(workspace, &format!("scripts/{name}"))?),

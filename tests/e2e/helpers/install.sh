@@ -51,8 +51,8 @@ mapfile -t all < <(files 'bareplane*')
 apt install "${all[@]}"
 expect 0 in_tree "$TREE" bareplane --format json
 assert_records "length > 0 and map(select(.path == null).name) - [\"${BAREPLANE_SKIP:-}\"] == []"
-expect 0 in_tree "$TREE" bash -c '. /usr/share/bash-completion/completions/cluster-up && _cluster_up cluster-up --pl && echo "${COMPREPLY[@]}"'
-[ "$(cat "$OUT")" = "--plan --platform" ] || fail "cluster-up's completion: $(cat "$OUT")"
+expect 0 in_tree "$TREE" bash -c '. /usr/share/bash-completion/completions/cluster-up && COMP_WORDS=(cluster-up --pl) COMP_CWORD=1 && _cluster__up cluster-up --pl cluster-up && echo "${COMPREPLY[@]}"'
+[ "$(cat "$OUT")" = --platform ] || fail "cluster-up's completion: $(cat "$OUT")"
 # Extract the examples of Getting started: each command and its expected output.
 awk '/^```console$/ {on = 1; next} /^```$/ {on = 0} on' "$ROOT/docs/getting-started.md" >"$WORK/readme"
 [ "$(grep -c '^\$ ' "$WORK/readme")" -ge 3 ] || fail "Getting started has no examples"

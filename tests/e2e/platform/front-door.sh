@@ -1,6 +1,7 @@
 #!/bin/bash
 # bareplane finds and runs the other commands, and writes documents that they accept. Commands and flows take their
 # server from the platform document.
+# Commands: cluster-flow, for the help of the cluster's flows.
 # Weight: 0.5
 # Needs: need git=git
 # Suite: smoke

@@ -53,6 +53,15 @@ pub(crate) fn flows() -> Vec<String> {
         .collect()
 }
 
+/// Returns the command that runs a flow. Those of the cluster get their help from cluster-flow, so it is in the `PATH`.
+pub(crate) fn flow_command(name: &str) -> Command {
+    build(["cluster-flow"].into_iter());
+    let bin_dir = binary("cluster-flow").with_file_name("");
+    let mut command = Command::new(root().join("scripts").join(name));
+    command.env("PATH", format!("{}:{}", bin_dir.display(), std::env::var("PATH").unwrap_or_default()));
+    command
+}
+
 /// Returns the commands that `BAREPLANE_SKIP` names.
 fn skipped_tools() -> Vec<String> {
     std::env::var("BAREPLANE_SKIP").unwrap_or_default().split_whitespace().map(str::to_owned).collect()
