@@ -39,6 +39,13 @@ fn main() -> Result<(), Box<dyn Error>> {
     for line in fs::read_to_string(root.join("scripts/flows"))?.lines().filter(|line| !line.starts_with('#'))
     {
         let name = line.split(' ').next().unwrap_or_default();
+        // The flows of the cluster have a man page instead of a header.
+        if let Ok(page) = fs::read_to_string(root.join(format!("man/{name}.1"))) {
+            writeln!(commands, "command\t{name}\tany\t")?;
+            write_options(&page, name, &mut commands)?;
+            continue;
+        }
+
         let path = root.join("scripts").join(name);
         println!("cargo::rerun-if-changed={}", path.display());
         write_flow(&fs::read_to_string(path)?, name, &mut commands)?;
