@@ -87,24 +87,13 @@ impl Run {
 
     /// Prints the warnings, and forbids the run for each failure.
     pub(crate) fn forbid_failures(&mut self, findings: Vec<HostFinding>) {
-        let differences = self.separate_warnings(findings);
-        self.findings.differences.extend(differences);
-    }
-
-    /// Prints the warnings, and returns the other findings. The failures among them become critical.
-    pub(crate) fn separate_warnings(&mut self, findings: Vec<HostFinding>) -> Vec<HostFinding> {
-        let mut others = Vec::new();
-        for mut finding in findings {
-            if finding.status == Status::Warn {
-                self.report.records(&[finding]);
-                continue;
+        for finding in findings {
+            match finding.status {
+                Status::Warn => self.report.records(&[finding]),
+                Status::Fail => self.findings.forbid(finding),
+                _ => self.findings.differences.push(finding),
             }
-            if finding.status == Status::Fail {
-                finding.severity = Severity::Critical;
-            }
-            others.push(finding);
         }
-        others
     }
 
     /// Prints pending changes or findings. If there are any, the run will end with status 1.

@@ -35,8 +35,6 @@ enum Subject {
     NodeSetting,
     /// A setting in one of the cluster's objects, which all nodes share.
     ClusterSetting,
-    /// Something that is no setting of kubeadm's.
-    Other,
 }
 
 impl Subject {
@@ -58,11 +56,6 @@ impl Drift {
             let subject = Subject::of_check(&finding.check);
             self.differences.push(Difference { subject, finding });
         }
-    }
-
-    /// Adds a finding that no part resolves, and that does not count on a node in mid-upgrade.
-    pub(super) fn add_other(&mut self, finding: HostFinding) {
-        self.differences.push(Difference { subject: Subject::Other, finding });
     }
 
     /// Leaves the versions of the `planned` nodes to the part `upgrade`, which finishes the `resumed` ones first.
@@ -92,9 +85,7 @@ impl Drift {
         match difference.subject {
             Subject::Version => self.with_checked_version.contains(host),
             Subject::Membership => false,
-            Subject::NodeSetting | Subject::ClusterSetting | Subject::Other => {
-                self.in_mid_upgrade.contains(host)
-            }
+            Subject::NodeSetting | Subject::ClusterSetting => self.in_mid_upgrade.contains(host),
         }
     }
 
@@ -107,7 +98,6 @@ impl Drift {
         match difference.subject {
             Subject::Version | Subject::Membership | Subject::NodeSetting => true,
             Subject::ClusterSetting => self.has_reconfigured_cluster,
-            Subject::Other => false,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use platform::{Addon, KeyChange, Role};
 use records::ChangeClass;
-use records::{Severity, Status};
+use records::Status;
 use serde_json::{Value, json};
 
 use super::parts::{Addons, Balancers, Init, Join, Packages, Reconfigure, Repositories, Upgrade, Verify};
@@ -125,15 +125,13 @@ fn is_dropped(run: &Run, up: &Up, address: IpAddr) -> bool {
 }
 
 /// No virtual address may go while a node uses it.
-fn check_endpoints(run: &Run, up: &mut Up) {
+fn check_endpoints(run: &mut Run, up: &Up) {
     for host in run.hosts().joined().iter() {
         if let Some(address) = endpoint_address(host)
             && is_dropped(run, up, address)
         {
             let why = format!("this node reaches the API at {address}, which the document drops");
-            let mut finding = run.finding(host.name(), "endpoint", why, platform::MOVING_THE_ADDRESS);
-            finding.severity = Severity::Critical;
-            up.drift.add_other(finding);
+            run.findings.forbid(run.finding(host.name(), "endpoint", why, platform::MOVING_THE_ADDRESS));
         }
     }
 }

@@ -41,9 +41,7 @@ impl Part<Up> for PodSecurity {
         }
         let findings = run.query(seed, &command(run, "check"))?.findings()?;
         let is_ready = findings.is_empty();
-        for finding in run.separate_warnings(findings) {
-            up.drift.add_other(finding);
-        }
+        run.forbid_failures(findings);
         Ok(is_ready)
     }
 
