@@ -302,8 +302,8 @@ fn write_run<V: Copy + Eq>(values: &[V], bit_width: u32, number: impl Fn(V) -> u
         bit_count += bit_width;
         if bit_count >= 32 {
             out.extend_from_slice(&bits.to_le_bytes()[..4]);
-            bits = bits >> 32;
-            bit_count = bit_count - 32;
+            bits >>= 32;
+            bit_count -= 32;
         }
     }
 

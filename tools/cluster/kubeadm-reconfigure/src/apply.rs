@@ -114,7 +114,7 @@ fn apply_component(
             update_labels(node, &journal.files, &change.files)?;
             node.root.write_text(&baseline_path, &baseline).context("recording the settings")?;
             Journal::remove(&node.root, Scope::Node)?;
-            for record in change.records.iter() {
+            for record in &change.records {
                 steps.out.emit(record)?;
             }
 

@@ -102,7 +102,7 @@ impl<'a> Renderer<'a> {
         let phase: &[&str] = match source {
             Source::Etcd => {
                 let etcd = &mut documents[1]["etcd"]["local"];
-                for flag in ETCD_MEMBERSHIP_FLAGS.iter() {
+                for flag in &ETCD_MEMBERSHIP_FLAGS {
                     keep_flag(&mut etcd["extraArgs"], flag);
                 }
                 if let Some(tag) = kept_value("image tag") {
@@ -171,7 +171,7 @@ impl<'a> Renderer<'a> {
         // kubeadm never replaces a certificate, so it gets a directory with nothing but the CA.
         documents[1]["certificatesDir"] = format!("{}/{}", self.dry_run.directory, certificate.phase).into();
         let names = certificate.names_field.iter().fold(&mut documents[1], |value, field| &mut value[field]);
-        for name in kept_names.iter() {
+        for name in kept_names {
             append(names, json!(name));
         }
 

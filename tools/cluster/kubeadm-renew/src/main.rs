@@ -242,7 +242,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let node = node.open()?;
             let plan = Plan::build(&node, scope.scope(), false, scope.keep_etcd, SystemTime::now())?;
             let changes = plan.changes(&node);
-            for change in changes.iter() {
+            for change in &changes {
                 out.emit(change)?;
             }
             let answer = out.emit_findings(&plan.findings)?;

@@ -58,9 +58,7 @@ impl Plan {
         }
 
         let is_repair_pending = node.root.path(marks::REPAIR).exists();
-        let pods = if !node.is_live {
-            Vec::new()
-        } else {
+        let pods = if node.is_live {
             match scope {
                 Scope::Expired
                     if certificates.is_empty() && !kubelet.needs_restart() && !is_repair_pending =>
@@ -75,6 +73,8 @@ impl Plan {
                     with_dependents(pods)
                 }
             }
+        } else {
+            Vec::new()
         };
         Ok(Self { scope, certificates, kubelet, pods, is_repair_pending, findings })
     }

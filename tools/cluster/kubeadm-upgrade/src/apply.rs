@@ -105,7 +105,7 @@ impl Upgrade<'_> {
         let (failures, warnings): (Vec<_>, Vec<_>) =
             findings.iter().partition(|finding| finding.is_failing());
         warnings.into_iter().for_each(cli::warn_finding);
-        for finding in failures.iter() {
+        for finding in &failures {
             self.steps.out.emit(*finding)?;
         }
         if !failures.is_empty() {
@@ -269,7 +269,7 @@ impl Upgrade<'_> {
     }
 
     fn pass_on_changes(&mut self, output: &RunOutput) -> cli::Result<()> {
-        for change in installation::records::<Change>(output, "change").iter() {
+        for change in &installation::records::<Change>(output, "change") {
             self.steps.out.emit(change)?;
         }
         Ok(())
@@ -456,15 +456,12 @@ impl Upgrade<'_> {
         let mut servers = VersionsByNode::new();
         if self.state.is_control_plane {
             servers = poll(self.restart_deadline(), || api.cluster().context(CONTEXT))?.api_servers;
-        } else {
-            if node.is_live {
-                for host in node.platform.control_planes() {
-                    let mut addresses =
-                        host.addresses().map(|ip| SocketAddr::new(ip, node.platform.network.api_port));
-                    let version =
-                        addresses.find_map(|address| api.server_version(Some(address)).ok().flatten());
-                    servers.extend(version.map(|version| (host.name.clone(), version)));
-                }
+        } else if node.is_live {
+            for host in node.platform.control_planes() {
+                let mut addresses =
+                    host.addresses().map(|ip| SocketAddr::new(ip, node.platform.network.api_port));
+                let version = addresses.find_map(|address| api.server_version(Some(address)).ok().flatten());
+                servers.extend(version.map(|version| (host.name.clone(), version)));
             }
         }
 

@@ -195,7 +195,7 @@ fn plan(args: &UpgradeArgs, out: &mut Out) -> cli::Result {
     let is_due = findings.is_empty() && work.is_due(args.stop_after);
     if is_due {
         let changes = work.changes(&node.host.name, &state, &node.tools(), &node.target, args.stop_after);
-        for change in changes.iter() {
+        for change in &changes {
             out.emit(change)?;
         }
         findings.extend(preflight::check(&node, args, &state, &work, progress.as_ref())?);

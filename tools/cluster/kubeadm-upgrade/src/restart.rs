@@ -73,7 +73,7 @@ pub(crate) fn replace_pods(node: &Installation, manifests: &Manifests, deadline:
     // An etcd that works may have converted its data, so it stays.
     former.retain(|(pod, _)| *pod != StaticPod::Etcd || failed == StaticPod::Etcd);
     if let Err(error) = start(node, &former, Instant::now() + POD_TIMEOUT) {
-        for (pod, manifest) in former.iter() {
+        for (pod, manifest) in &former {
             node.write(&pod.manifest_path(), manifest.as_bytes(), 0o600)?;
         }
         cli::warn(format!("the former manifests do not start either: {error}"));
@@ -92,7 +92,7 @@ fn start(node: &Installation, manifests: &Manifests, deadline: Instant) -> Resul
         }
     }
 
-    for (pod, _) in manifests.iter() {
+    for (pod, _) in manifests {
         wait(*pod)?;
     }
     Ok(())

@@ -395,7 +395,7 @@ fn execute(
 
     let cluster = Cluster::new(platform, transport);
     let programs = Programs::new(&cluster, &operation, &entries);
-    for host in selected.iter() {
+    for host in &selected {
         programs.check_placeholders(&host.name)?;
     }
 

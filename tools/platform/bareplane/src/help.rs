@@ -22,7 +22,7 @@ pub(crate) fn print(words: &[String], is_text: bool, out: &mut Out) -> cli::Resu
         out.write(format!("{}{footer}", render(&entries)).trim_end().as_bytes())?;
         out.write(b"\n")?;
     } else {
-        for entry in entries.iter() {
+        for entry in &entries {
             out.emit(&entry.record())?;
         }
     }

@@ -306,7 +306,7 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
     }
 
     let last_error = errors.pop();
-    for error in errors.iter() {
+    for error in &errors {
         cli::warn(error.to_string());
     }
     last_error.map_or(Ok(hosts), Err)

@@ -150,7 +150,7 @@ mod tests {
     fn outcome(source: [&[(u8, u8)]; 2], copy: [&[(u8, u8)]; 2]) -> Outcome {
         let time = Cell::new(0);
         let read = |side: [&[(u8, u8)]; 2], on_row: OnRow| {
-            for (id, n) in side[time.get()].iter() {
+            for (id, n) in side[time.get()] {
                 on_row(format!(r#"{{"id":{id},"n":{n}}}"#).as_bytes());
             }
             Ok(())

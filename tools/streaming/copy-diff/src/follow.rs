@@ -130,7 +130,7 @@ impl Verifier<'_> {
             tables.contains_key(table)
                 && stream.pipeline.sinks_of(stream.capture).any(|other| other.name() == sink)
         };
-        let mut removed = self.comparisons.extract_if(.., |name, _| !exists(name));
+        let removed = self.comparisons.extract_if(.., |name, _| !exists(name));
         for ((sink, table), _) in removed {
             self.writer.put(&Entry::Comparison(sink, table, None))?;
         }

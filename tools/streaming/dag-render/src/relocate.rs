@@ -58,7 +58,7 @@ impl References {
             references.secret(&mut kafka.security);
             if let Some(login) = &mut kafka.login {
                 references.secret(Some(&mut login.password));
-                for path in &mut login.ca_file {
+                if let Some(path) = &mut login.ca_file {
                     references.secret_file(path);
                 }
             }
@@ -183,7 +183,7 @@ impl References {
                     } else {
                         self.url(&mut lake.url);
                     }
-                    for url in &mut lake.catalog {
+                    if let Some(url) = &mut lake.catalog {
                         self.url(url);
                     }
                     self.secret(&mut lake.catalog_token);
@@ -194,7 +194,7 @@ impl References {
                     self.secret(&mut warehouse.password);
                 }
                 Sink::Nosql(store) => {
-                    for url in &mut store.url {
+                    if let Some(url) = &mut store.url {
                         self.url(url);
                     }
                     self.secret(&mut store.password);

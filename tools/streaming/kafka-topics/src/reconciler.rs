@@ -194,7 +194,7 @@ impl Reconciler {
         }
 
         let plan = plan::plan(&desired_topics, &state, permissions);
-        for change in plan.changes.iter() {
+        for change in &plan.changes {
             out.emit(&change.to_record())?;
         }
 

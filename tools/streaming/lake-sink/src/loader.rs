@@ -94,10 +94,10 @@ impl<'a> RunState<'a> {
     /// Adds the column types that a topic's source declares, for columns that are new or must change.
     pub(crate) fn declare_columns(&mut self, topic: &str, source: &SourceColumns) {
         let types = self.source_types.entry(topic.to_owned()).or_default();
-        for (column, type_name) in source.columns.iter() {
+        for (column, type_name) in &source.columns {
             types.declare(column, type_name);
         }
-        for (column, declared) in source.logical_types.iter() {
+        for (column, declared) in &source.logical_types {
             types.declare_logical(column, declared);
         }
 

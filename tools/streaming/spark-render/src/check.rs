@@ -330,7 +330,7 @@ windows:
 
     fn results_of(step: &Step, rows: &[&str]) -> SampleResults {
         let mut results = SampleResults::default();
-        for row in rows.iter() {
+        for row in rows {
             results.insert_row(step, row).unwrap();
         }
         results

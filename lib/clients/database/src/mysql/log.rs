@@ -271,7 +271,7 @@ impl BinlogReader {
                 if u64::from(header.log_pos()) > self.position.offset =>
             {
                 self.gtids = self.gtids.take().or_else(|| self.server_info.parse_gtids(Some("")));
-                for gtids in &mut self.gtids {
+                if let Some(gtids) = &mut self.gtids {
                     gtids.insert_previous(&previous);
                 }
             }

@@ -49,7 +49,7 @@ impl Fixture {
     /// Commits rows as the input `input`.
     fn load(&self, input: &str, rows: &[&str]) -> Committed {
         let mut writer = self.writer();
-        for row in rows.iter() {
+        for row in rows {
             writer.push(row.as_bytes()).unwrap().unwrap();
         }
         writer.commit(offsets(input, 1)).unwrap()
@@ -341,7 +341,7 @@ fn expiry_keeps_the_files_of_other_tables_and_those_whose_table_is_unknown() {
     ];
 
     let directory = lake.directory.path().join("t");
-    for (name, content, _) in files.iter() {
+    for (name, content, _) in &files {
         std::fs::write(directory.join(name), content).unwrap();
     }
 
@@ -361,7 +361,7 @@ fn expiry_removes_a_young_manifest_only_if_no_commit_can_name_it() {
     lake.load("a", &[r#"{"a":1}"#]);
 
     let files = [overtaken, manifest()];
-    for file in files.iter() {
+    for file in &files {
         std::fs::write(file, "").unwrap();
     }
 

@@ -52,11 +52,11 @@ impl Roll<'_> {
             if dead.is_empty() {
                 break findings;
             }
-            for batch in turns.batches.iter_mut() {
+            for batch in &mut turns.batches {
                 batch.retain(|node| !dead.contains(node));
             }
         };
-        for (node, finding) in findings.iter() {
+        for (node, finding) in &findings {
             self.reporter.emit(host_of(node), finding)?;
         }
 

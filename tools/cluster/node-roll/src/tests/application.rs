@@ -42,7 +42,7 @@ impl Application {
 
     pub(super) fn repair(&mut self) {
         self.start_time = Duration::from_secs(20);
-        for pod in self.pods.iter_mut() {
+        for pod in &mut self.pods {
             pod.ready_at = Duration::ZERO;
         }
     }

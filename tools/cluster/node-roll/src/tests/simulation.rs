@@ -304,7 +304,7 @@ impl World {
                 }
                 let api_up_at = self.clock + API_START_TIME;
                 let machine = self.machine(name);
-                machine.api_pid = machine.api_pid + 1;
+                machine.api_pid += 1;
                 machine.api_up_at = api_up_at;
                 machine.has_clients = false;
             }

@@ -71,7 +71,7 @@ impl Turn<'_> {
 
     fn quiesce(&self, balancer: &str, request: BalancerRequest) -> Result {
         let warnings: Vec<String> = self.cluster.balancer(balancer, request)?;
-        for warning in warnings.iter() {
+        for warning in &warnings {
             cli::warn(format!("{balancer}: {warning}"));
         }
         Ok(())

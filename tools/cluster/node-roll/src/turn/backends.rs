@@ -63,7 +63,7 @@ impl Turn<'_> {
             }
         })?;
 
-        for (balancer, servers) in undrained.iter() {
+        for (balancer, servers) in &undrained {
             self.retry(|| self.set_states(balancer, servers, AdminState::Drain))?;
         }
         Ok(())

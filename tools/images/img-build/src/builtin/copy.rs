@@ -72,7 +72,7 @@ fn expand_wildcards(files: &dyn Files, pattern: &Path) -> cli::Result<Vec<PathBu
     let mut paths = vec![PathBuf::new()];
     for component in pattern {
         let Some(component) = component.to_str().filter(|component| wildcard::is_pattern(component)) else {
-            for path in paths.iter_mut() {
+            for path in &mut paths {
                 path.push(component);
             }
             continue;

@@ -145,7 +145,7 @@ impl Stage {
             let reason = format!("{} is no directory", existing.display());
             return Err(Error::invalid(format!("creating {}", path.display()), reason).into());
         }
-        for path in missing.iter() {
+        for path in &missing {
             self.add(path, Node::directory(owner))?;
         }
         Ok(directory)

@@ -117,7 +117,7 @@ impl Tree {
     /// Reads the layers of an image, the lowest first.
     pub(super) fn read(layers: &[Layer]) -> cli::Result<Self> {
         let mut tree = Self::default();
-        for layer in layers.iter() {
+        for layer in layers {
             tree.add_layer(&Rc::new(layer.clone()))?;
         }
         Ok(tree)

@@ -158,8 +158,10 @@ fn find_packaging(own_script: &str, shared_scripts: &str, main_classes: &[String
         && own_script.contains("application")
     {
         Some(Packaging::Distribution(name.to_owned()))
+    } else if own_script.contains("Main-Class") {
+        Some(Packaging::Archive(None))
     } else {
-        if own_script.contains("Main-Class") { Some(Packaging::Archive(None)) } else { None }
+        None
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn judge(survey: &Survey, report: &mut Report) -> String {
     }
 
     if survey.platform.monitor().is_some() {
-        for (host, _) in planes.iter() {
+        for (host, _) in &planes {
             judge_zabbix_dump(survey, host, report);
         }
     }

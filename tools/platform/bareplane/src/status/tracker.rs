@@ -42,7 +42,7 @@ pub(super) struct Entry {
 impl Entry {
     pub(super) fn see(&mut self) {
         self.is_flapping |= self.absent_runs > 0 && self.was_raised;
-        self.sightings = self.sightings | 1;
+        self.sightings |= 1;
         self.absent_runs = 0;
     }
 

@@ -53,7 +53,7 @@ impl Declaration {
             types.declare(name, column_type);
         }
 
-        for (name, declared) in columns.logical_types.iter() {
+        for (name, declared) in &columns.logical_types {
             types.declare_logical(name, declared);
         }
 

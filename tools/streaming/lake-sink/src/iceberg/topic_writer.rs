@@ -540,10 +540,10 @@ pub(super) fn has_change_columns(schema: &Schema) -> bool {
 /// Adds the column types of the last change record's schema.
 pub(super) fn with_record_types(source_types: &SourceTypes, decoder: &Decoder) -> SourceTypes {
     let mut types = source_types.clone();
-    for (column, type_name) in decoder.column_types().iter() {
+    for (column, type_name) in decoder.column_types() {
         types.declare(column, type_name);
     }
-    for (column, declared) in decoder.logical_types().iter() {
+    for (column, declared) in decoder.logical_types() {
         types.declare_logical(column, declared);
     }
     types

@@ -310,7 +310,7 @@ impl Tables {
     }
 
     fn alter(&self, topic: &str, actions: &[String]) -> cli::Result<()> {
-        for action in actions.iter() {
+        for action in actions {
             self.run(&format!("ALTER TABLE {} {action}", self.target(topic))).map(drop)?;
         }
         Ok(())

@@ -219,7 +219,7 @@ impl RowEncoder {
             for (is_present, value) in self.ever_present.iter_mut().zip(values) {
                 *is_present |= !matches!(value, Value::Missing);
             }
-            for index in self.missing_columns.iter() {
+            for index in &self.missing_columns {
                 self.ever_missing[*index] = true;
             }
         }

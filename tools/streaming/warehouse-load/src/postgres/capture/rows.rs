@@ -108,10 +108,10 @@ impl<'a> RowWriter<'a> {
     /// A row with a substitute is in the table, but counts as rejected too.
     fn finish(mut self) -> Rejected {
         let warnings: BTreeSet<_> = self.substituted.values().collect();
-        for (column, reason) in warnings.iter() {
+        for (column, reason) in &warnings {
             cli::warn(format!("{}: {column}: {reason}", self.topic));
         }
-        for (index, _) in self.rejected.iter() {
+        for (index, _) in &self.rejected {
             _ = self.substituted.remove(index);
         }
         for (index, (column, reason)) in self.substituted {

@@ -74,7 +74,7 @@ impl Batch {
         let mut retyped = Vec::new();
 
         if !is_fixed {
-            for column in step.columns.iter() {
+            for column in &step.columns {
                 let (wanted, sql_type) = new_column(column);
                 let Some(found) = columns.iter_mut().find(|found| found.name.to_lowercase() == wanted.name)
                 else {

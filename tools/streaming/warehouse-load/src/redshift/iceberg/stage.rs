@@ -167,7 +167,7 @@ impl Stage {
     }
 
     pub(super) fn remove_own(&self) -> lake::iceberg::Result<()> {
-        for (name, _) in self.files.iter() {
+        for (name, _) in &self.files {
             self.directory.remove(name)?;
         }
         Ok(())
