@@ -252,6 +252,7 @@ impl Client {
         });
         let path = format!("{}/eviction", pod.path());
         let request = self.request("POST", &path).header("content-type", "application/json");
+        // A 429 is not retried here: the caller decides when to try the eviction again.
         self.send(&request.body(body.to_string()), deadline, false).map(drop)
     }
 
@@ -275,7 +276,7 @@ impl Client {
     }
 
     /// Sends a request and returns a successful response. A 429 is safe to retry, because the server has not
-    /// processed the request.
+    /// processed the request. With `retries_throttled` it is retried here, if the server names a short delay.
     fn send(&self, request: &Request, deadline: Instant, retries_throttled: bool) -> Result<Response> {
         let mut retry =
             Retry::new(Duration::ZERO, MAX_RETRY_AFTER).max_attempts(self.max_attempts).deadline(deadline);

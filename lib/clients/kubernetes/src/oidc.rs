@@ -61,7 +61,7 @@ impl Provider {
         Ok(Self {
             settings: settings.clone(),
             user_name: context.user_name.clone(),
-            // A pipe can be read only once.
+            // Only a regular file is read again and updated: a kubeconfig from a pipe can be read only once.
             file: context
                 .user_file
                 .as_ref()
@@ -98,6 +98,8 @@ impl Provider {
         // directory: the file is replaced, and kubectl refuses to write while a `.lock` file exists.
         let directory = self.file.as_deref().and_then(Path::parent).and_then(|path| File::open(path).ok());
         let _lock = directory.inspect(|directory| drop(directory.lock()));
+
+        // If the file has another refresh token by now, another command has renewed the login. Use its tokens.
         let saved = self.file.as_deref().and_then(|path| self.settings_in(kubeconfig::read(path).ok()?));
         if let Some(saved) = saved.filter(|saved| {
             saved.get(REFRESH_TOKEN).is_some_and(|token| token != self.setting(REFRESH_TOKEN))
@@ -109,12 +111,14 @@ impl Provider {
         }
 
         let response = self.request_tokens(deadline)?;
-        let is_rotated = !["", self.setting(REFRESH_TOKEN)].contains(&response.refresh_token.as_str());
+        let is_rotated = !response.refresh_token.is_empty() && response.refresh_token != self.setting(REFRESH_TOKEN);
         let previous = self.settings.clone();
         self.settings.insert(ID_TOKEN.to_owned(), response.id_token);
         if is_rotated {
             self.settings.insert(REFRESH_TOKEN.to_owned(), response.refresh_token);
         }
+
+        // A failure to save matters only if the refresh token in the file has been replaced.
         match self.file.as_deref().map(|path| self.save(path, &previous)) {
             Some(Err(reason)) if is_rotated => Err(Error::login(
                 format!("the provider replaced the refresh-token, which cannot be saved: {reason}"),
@@ -176,6 +180,7 @@ impl Provider {
         for request in requests {
             let response = client.send(&request, deadline).map_err(to_error)?;
             let status = response.status();
+            // With these statuses the provider rejects the grant or the client, and names the reason in the body.
             let response = if [400, 401].contains(&status) {
                 response
             } else {

@@ -35,6 +35,13 @@ pub(crate) enum Session {
     },
 }
 
+impl Session {
+    /// Whether it holds a certificate that expires before `time`. A token's service renews the token by itself.
+    fn expires_before(&self, time: SystemTime) -> bool {
+        matches!(self, Self::Certificate { expires_at: Some(expires_at), .. } if *expires_at < time)
+    }
+}
+
 impl Plugin {
     pub(crate) fn new(exec: &ExecConfig, cluster: &Cluster, is_interactive: bool) -> Checked<Self> {
         let mut exec = exec.clone();
@@ -68,12 +75,13 @@ impl Plugin {
         is_renewal: bool,
     ) -> Result<(Credentials, bool)> {
         let renew_before = SystemTime::now() + RENEWAL_MARGIN;
-        let previous = session.take().filter(|session| {
-            !is_rejected && !matches!(session, Session::Certificate { expires_at: Some(time), .. } if *time < renew_before)
-        });
+        let previous = session.take().filter(|session| !is_rejected && !session.expires_before(renew_before));
         let is_new = previous.is_none();
         let to_error = |error: BoxError| Error::login(self.describe(&error), is_renewal);
-        let mut current = previous.map_or_else(|| self.run().map_err(to_error), Ok)?;
+        let mut current = match previous {
+            Some(previous) => previous,
+            None => self.run().map_err(to_error)?,
+        };
         let credentials = match &mut current {
             Session::Token(runtime, service) => {
                 let authorization =

@@ -24,6 +24,8 @@ use crate::tree::parse_body;
 const ROOT_PATH: &str = "/redfish/v1/";
 const SESSIONS_PATH: &str = "/redfish/v1/SessionService/Sessions";
 const MAX_RESOURCE_BYTES: u64 = 32 << 20;
+/// The number of requests for one resource: the first, and those that follow redirects.
+const MAX_REQUESTS_PER_FETCH: usize = 3;
 /// The initial and the maximum delay between retries.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 const LOGIN_HINT: &str = "--user NAME --password file:PATH";
@@ -166,8 +168,8 @@ impl<'a> Bmc<'a> {
         }
     }
 
-    /// Connects, and logs in unless `session` serves. `address` is a host with an optional port, or a URL. The
-    /// default scheme is HTTPS.
+    /// Connects, and logs in unless `session` is for this address and user. `address` is a host with an optional
+    /// port, or a URL. The default scheme is HTTPS.
     ///
     /// # Errors
     /// Fails if the BMC does not respond, does not serve Redfish, or rejects the login.
@@ -327,7 +329,7 @@ impl<'a> Bmc<'a> {
     fn fetch(&self, path: &str) -> Result<Value> {
         let mut request = Request::get(&format!("{}{path}", self.url)).header("accept", "application/json");
         // Follow redirects, but only to paths on the same BMC.
-        for _ in 0..3 {
+        for _ in 0..MAX_REQUESTS_PER_FETCH {
             let response = self.send(&self.authenticated(request.clone()))?;
             if response.status() == 401 && self.options.credentials.is_none() {
                 let error =
@@ -418,9 +420,13 @@ impl Source for Bmc<'_> {
         let is_forbidden = error_code == Some("forbidden") && session.is_unconfirmed;
         let has_expired = (error_code == Some("auth") || is_forbidden) && session.token.is_some();
         if !has_expired || session.was_just_renewed {
-            session.was_just_renewed &= fetch_result.is_err();
-            // Anyone may read the service root.
-            session.is_unconfirmed &= fetch_result.is_err() || ROOT_PATH.starts_with(path);
+            if fetch_result.is_ok() {
+                session.was_just_renewed = false;
+                // Anyone may read the service root, so only another resource confirms the token.
+                if !ROOT_PATH.starts_with(path) {
+                    session.is_unconfirmed = false;
+                }
+            }
             return fetch_result;
         }
 

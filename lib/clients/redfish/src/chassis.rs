@@ -191,7 +191,8 @@ fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, chassis_metrics: &mu
     chassis_metrics.metrics.extend(redundancy_metrics(&thermal));
 }
 
-/// Whether a fan's number is too large for a percentage. 255 and 65535 stand for none.
+/// Whether a fan's number is too large for a percentage, and so must be in RPM. BMCs report 255 or 65535 if they have
+/// no reading, so these do not count.
 fn exceeds_percent(value: &Value) -> bool {
     parse_number(value).is_some_and(|number| number > 255.0 && number < 65_535.0)
 }
@@ -264,6 +265,7 @@ fn items_with_ids<'a>(resource: &'a Value, name: &'a str) -> impl Iterator<Item 
     // Some BMCs list only nulls while the server is powered off.
     let objects = array_items(&resource[name]).iter().enumerate().filter(|(_, item)| item.is_object());
     objects.map(move |(index, item)| {
+        // A path that only repeats the parent's does not identify the item.
         let id = resource_path(item).filter(|id| id.contains('#') || *id != parent_path);
         (id.map_or_else(|| format!("{parent_path}#/{name}/{index}"), str::to_owned), item)
     })

@@ -75,13 +75,15 @@ const INFO_FIELDS: [(&str, &[&str]); 5] = [
     ("firmware", &["FirmwareVersion", "BiosVersion", "Revision", "Version"]),
 ];
 
-/// How a resource was referred to, which decides whether a failure to read it is reported.
+/// How a resource was referred to, which decides whether a failure to read it is reported. The variants are ordered
+/// from the most lenient to the strictest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LinkKind {
     /// A cross-reference, a vendor's extension or a service. It may need a licence or more privileges.
     Optional,
     /// A subordinate resource, which the BMC may not implement.
     Child,
+    /// A member of a collection, which must exist because the BMC lists it.
     Member,
 }
 
@@ -157,6 +159,7 @@ impl Discovery {
             _ => return,
         };
 
+        // An object inside a resource may repeat that resource's path, which is then not its own.
         let own_path =
             resource_path(value).filter(|path| field.is_empty() || Some(*path) != location.split('#').next());
         let is_resource = ["Id", "Status", "Members"].iter().any(|name| fields.contains_key(*name));
@@ -192,9 +195,11 @@ impl Discovery {
     }
 
     fn add_link(&mut self, path: &str, kind: LinkKind) {
-        let (path, kind) = path
-            .split_once('#')
-            .map_or((path, kind), |(path, _)| (path.trim_end_matches('/'), LinkKind::Optional));
+        // A link to a part of a resource is a cross-reference to that resource.
+        let (path, kind) = match path.split_once('#') {
+            Some((resource, _)) => (resource.trim_end_matches('/'), LinkKind::Optional),
+            None => (path, kind),
+        };
         if is_followed(path) && !self.is_visited(path) {
             let kind = if path.contains("Service") { LinkKind::Optional } else { kind };
             let strictest_kind = self.links.entry(path.to_owned()).or_insert(kind);
@@ -202,6 +207,8 @@ impl Discovery {
         }
     }
 
+    /// Records the metrics of an object that is a whole resource, or a part of one with a status or a serial number.
+    /// Of two metrics with the same key, the one with the worse verdict is kept.
     fn add_candidates(&mut self, fields: &Map<String, Value>, id: &str, field: &str) {
         let is_root = !id.contains('#');
         let vendor_status = vendor::standard_status(fields, id, field);

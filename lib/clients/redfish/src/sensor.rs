@@ -61,7 +61,8 @@ fn name_and_unit(reading_type: Option<&str>, unit: Option<&str>) -> (String, Opt
     (name.to_owned(), entry.map(|entry| entry.3.to_owned()))
 }
 
-/// Converts a member of a `Sensors` collection. Returns `None` for a flag that has no health either.
+/// Converts a member of a `Sensors` collection. A sensor that is only an on/off flag yields its health instead of a
+/// reading, or `None` if it has no health.
 pub(crate) fn sensor_metric(resource: &Value, id: &str) -> Option<Metric> {
     let reading_type = text_field(resource, "ReadingType");
     let unit = text_field(resource, "ReadingUnits");
@@ -124,7 +125,8 @@ pub(crate) fn build_metric(resource: &Value, name: &str, reading: &Value, id: &s
     let number = parse_number(reading);
     let value = number.filter(|number| status.is_active() && !is_placeholder(name, *number));
 
-    // Without a value, only a sensor that calls itself enabled has failed to read.
+    // An active sensor may have no value. If it reports a placeholder, or has no state, it just does not measure.
+    // If it has a state and no number at all, its reading has failed.
     let is_unmeasured = value.is_none() && status.is_active() && (number.is_some() || status.state.is_none());
     let unit = READING_TYPES.iter().find(|entry| entry.2 == name).map(|entry| entry.3);
     let mut metric = Metric {

@@ -104,6 +104,8 @@ fn is_wanted(walk: &Walk, metric: &Metric) -> bool {
     })
 }
 
+/// Adds the discovered metrics that the report does not cover yet. Those of the current schemas go first, so that
+/// they are preferred to their legacy twins.
 fn add_unreported(walk: &mut Walk) {
     let mut candidates: Vec<_> = std::mem::take(&mut walk.discovery.candidates).into_values().collect();
     candidates.retain(|metric| is_wanted(walk, metric));
@@ -128,7 +130,8 @@ fn add_unreported(walk: &mut Walk) {
     }
 }
 
-/// Identifies a component that both a legacy and a current schema describe.
+/// Identifies a component that both a legacy and a current schema describe: its chassis, a group and its name.
+/// A redundancy set is identified by its group alone, and any other component by its name alone.
 type TwinKey = (String, Group, String);
 
 /// The metrics that are in the report.

@@ -89,6 +89,7 @@ fn collect_interfaces(walk: &mut Walk, system: &Value) {
 
 fn collect_storage(walk: &mut Walk, system: &Value) {
     let subsystems = walk.members(system, "Storage");
+    // The serial numbers of the controllers whose drives are listed here. HPE's `SmartStorage` may list them again.
     let mut reported_serials = BTreeSet::new();
     for storage in &subsystems {
         walk.report.metrics.extend(health_metric(storage, "storage"));
@@ -115,7 +116,8 @@ fn collect_storage(walk: &mut Walk, system: &Value) {
         walk.report.metrics.extend(health_metrics(&volumes, "volume"));
     }
 
-    if !smart_storage::collect(walk, system, &reported_serials) && subsystems.is_empty() {
+    let has_smart_storage = smart_storage::collect(walk, system, &reported_serials);
+    if !has_smart_storage && subsystems.is_empty() {
         collect_simple_storage(walk, system);
     }
 }

@@ -87,8 +87,9 @@ pub struct Report {
     pub seen_entries: BTreeMap<String, SeenEntries>,
 }
 
-/// The delivered entries of one log. Each has two keys: `Id` and time, which all releases read, and a hash
-/// that includes the message, since a cleared log reuses its IDs and a clock that is not set its times.
+/// The delivered entries of one log, with two keys for each. The first consists of `Id` and time, and all releases
+/// read it. The second is a hash that includes the message. It is needed because a cleared log reuses its IDs, and a
+/// BMC whose clock is not set repeats its times.
 pub type SeenEntries = BTreeSet<String>;
 
 /// Limits the pages of a collection, so that circular `nextLink`s cannot loop forever.
@@ -266,6 +267,7 @@ impl<'a> Walk<'a> {
     pub(crate) fn get_all(&self, paths: &[&str]) -> Vec<Result<Value>> {
         let workers = self.options.concurrency.clamp(1, 64).min(paths.len());
         if workers <= 1 {
+            // After a fatal error, the remaining paths get that error without a request.
             let mut fatal_error = self.report.fatal_error.clone();
             let fetch = |path: &&str| match &fatal_error {
                 Some(error) => Err(error.clone()),
@@ -280,12 +282,11 @@ impl<'a> Walk<'a> {
         let mut results: Vec<_> = std::thread::scope(|scope| {
             let worker = || {
                 let mut results = Vec::new();
-                while let Some((index, path)) = Some(next_index.fetch_add(1, Ordering::Relaxed))
-                    .and_then(|index| paths.get(index).map(|path| (index, path)))
-                {
+                loop {
+                    let index = next_index.fetch_add(1, Ordering::Relaxed);
+                    let Some(path) = paths.get(index) else { return results };
                     results.push((index, self.fetch(path)));
                 }
-                results
             };
             let threads: Vec<_> = (0..workers).map(|_| scope.spawn(worker)).collect();
             threads.into_iter().flat_map(|thread| thread.join().expect("no panic")).collect()

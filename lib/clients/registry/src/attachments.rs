@@ -153,6 +153,7 @@ impl Attachment {
         let bytes = self.source.read_document(root)?;
         let existing = self.tag.as_ref().map(|tag| repository.manifest(tag)).transpose()?.flatten();
         match existing.zip(self.tag.as_ref()).filter(|((existing, _), _)| existing.digest != root.digest) {
+            // The tag already holds other signatures, one in each layer. Add the missing layers to that manifest.
             Some(((existing, existing_bytes), tag)) if existing.is_manifest() && root.is_manifest() => {
                 let mut merged = Manifest::parse(&existing_bytes)?;
                 let mut new_layers = Manifest::parse(&bytes)?.layers;

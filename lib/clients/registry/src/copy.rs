@@ -85,9 +85,11 @@ fn publish(repository: &Repository, source: &ImageSource, name: Option<&str>, pl
     let version = name.unwrap_or(root.digest.as_str());
     let mut tagged_digest = repository.digest(version);
     let is_new = plan.documents.iter().any(|(document, _)| document.digest == root.digest);
-    let is_elsewhere =
-        tagged_digest.as_ref().map_or_else(Error::is_withheld, |found| found.as_ref() != Some(&root.digest));
-    if !is_new && is_elsewhere {
+    let may_lack_tag = match &tagged_digest {
+        Ok(found) => found.as_ref() != Some(&root.digest),
+        Err(error) => error.is_withheld(),
+    };
+    if !is_new && may_lack_tag {
         repository.push_manifest(root, &source.read_document(root)?, version, None)?;
         tagged_digest = repository.digest(version);
     }

@@ -36,6 +36,7 @@ pub(crate) fn read(config: &RegistryConfig, registry: &str) -> Result<Vec<Endpoi
     endpoints.map_err(|reason| invalid(&path, reason))
 }
 
+/// Returns the first directory that exists of `HOST_PORT_`, `HOST[:PORT]` and `_default`.
 fn find_directory(root: &Path, registry: &str) -> Option<PathBuf> {
     let without_colon = values::Address::split(registry).ok().and_then(|(_, port)| {
         let port = port?;
@@ -137,6 +138,7 @@ fn parse_host(
         }
     }
 
+    // `/v2/` is appended to the address's path, unless `override_path` says that the path is the API's root already.
     let root = if path.is_empty() { "/".to_owned() } else { format!("/{path}/") };
     if !overrides_path {
         endpoint.api_path = if root.ends_with("/v2/") { root } else { format!("{root}v2/") };

@@ -234,6 +234,7 @@ impl Repository {
         lookup: Lookup,
         request: impl Fn(&Remote, &Route) -> Result<Option<T>>,
     ) -> std::result::Result<Option<T>, RoundFailure> {
+        // The last route is the registry itself, and the others are its mirrors.
         let last = self.routes.len() - 1;
         let is_capable = |route: &Route| match lookup {
             Lookup::Digest => route.host.endpoint.can_pull,
@@ -246,9 +247,10 @@ impl Repository {
             .filter(|(index, route)| *index == last || is_capable(route))
             .collect();
 
-        routes.sort_by_cached_key(|(index, route)| match lookup {
-            Lookup::Listing if *index == last => (route.host.is_down(), false),
-            _ => (route.host.is_down(), true),
+        // Servers that are down go last. Apart from that, the order stays, but a listing starts with the registry.
+        routes.sort_by_cached_key(|(index, route)| {
+            let is_preferred = lookup == Lookup::Listing && *index == last;
+            (route.host.is_down(), !is_preferred)
         });
 
         let mut origin_error = None;

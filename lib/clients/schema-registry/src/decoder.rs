@@ -38,7 +38,7 @@ pub struct Decoded<'a> {
 pub struct Decoder {
     registry: Registry,
     cache: HashMap<u32, Cached>,
-    /// The time at which the registry last lacked an ID twice.
+    /// The time of the last [`REPLICATION_WAIT`], if the registry still lacked the ID after it.
     waited_at: Option<Instant>,
     key: Vec<u8>,
     value: Vec<u8>,
@@ -102,6 +102,7 @@ impl Decoder {
         }
     }
 
+    /// Decodes a value into `self.value`. Returns false if it is not framed.
     fn convert_value(&mut self, value: &[u8]) -> Result<bool, Error> {
         let previous = self.value_schema.take();
         let Some((id, payload)) = frame::split(value) else { return Ok(false) };
@@ -116,6 +117,7 @@ impl Decoder {
             .map_err(|error| Error::Message(format!("the value does not fit schema {id}: {error}")))
     }
 
+    /// Decodes a key into `self.key`. Returns false if it is not framed or cannot be decoded.
     fn convert_key(&mut self, key: &[u8]) -> Result<bool, Error> {
         let Some((id, payload)) = frame::split(key) else { return Ok(false) };
         let Some(codec) = self.codec(id)? else { return Ok(false) };
@@ -141,7 +143,8 @@ impl Decoder {
         }
 
         let mut text = self.registry.schema_by_id(id)?;
-        // The wait is rare, so that a topic of damaged messages is still read quickly.
+        // A replica may not know a new schema yet, so wait and ask again. After a wait in vain, there is none for a
+        // while, so that a topic of damaged messages is still read quickly.
         if text.is_none() && self.waited_at.is_none_or(|time| time.elapsed() > ABSENCE_TTL) {
             std::thread::sleep(REPLICATION_WAIT);
             text = self.registry.schema_by_id(id)?;

@@ -207,6 +207,9 @@ impl Registry {
         let retry = Retry::new(Duration::from_millis(200), Duration::from_secs(5))
             .stop(&*self.stop)
             .timeout(self.timeout);
+
+        // The outer error is a failed request, which may be retried. The inner one is the status and body with which
+        // the registry reports that something is not found (404), incompatible (409) or invalid (422).
         let result = retry.run(|| {
             let response = self.client.send(&request, Instant::now() + REQUEST_TIMEOUT.min(self.timeout))?;
             let status = response.status();

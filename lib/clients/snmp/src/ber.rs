@@ -46,6 +46,7 @@ impl<'a> Reader<'a> {
         let tag = self.read_byte()?;
         let length = match self.read_byte()? {
             short_form @ 0..=0x7f => usize::from(short_form),
+            // The low bits give the number of bytes that follow and hold the length, big-endian.
             long_form @ 0x81..=0x84 => {
                 (0x80..long_form).try_fold(0, |length, _| Ok(length << 8 | usize::from(self.read_byte()?)))?
             }

@@ -68,13 +68,12 @@ impl Oid {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.0.len() + 8);
         let (packed_first_arcs, remaining_arcs) = match self.0.as_slice() {
-            [packed_first_arcs, second, remaining_arcs @ ..] => {
-                (u64::from(*packed_first_arcs) * 40 + u64::from(*second), remaining_arcs)
-            }
-            [packed_first_arcs] => (u64::from(*packed_first_arcs) * 40, &[][..]),
+            [first, second, remaining_arcs @ ..] => (u64::from(*first) * 40 + u64::from(*second), remaining_arcs),
+            [first] => (u64::from(*first) * 40, &[][..]),
             [] => (0, &[][..]),
         };
 
+        // Each number is written in groups of 7 bits, highest first. All but the last have the continuation bit.
         for arc in [packed_first_arcs].into_iter().chain(remaining_arcs.iter().map(|arc| u64::from(*arc))) {
             let groups = (1..5).take_while(|group| arc >> (7 * group) != 0).count();
             for group in (0..=groups).rev() {
@@ -105,6 +104,7 @@ impl FromStr for Oid {
             if is_digits { arc.parse().ok() } else { None }
         });
         let arcs = arcs.collect::<Option<Vec<u32>>>();
+        // The first arc is 0, 1 or 2. After 0 or 1, the second is below 40, so that BER can pack the two.
         let is_valid = |n: &Vec<u32>| {
             n.len() <= MAX_ARCS && n[0] <= 2 && (n[0] == 2 || n.get(1).is_none_or(|&n| n < 40))
         };

@@ -153,6 +153,7 @@ impl V1Trap {
 
     /// Returns the equivalent SNMP v2 trap OID (RFC 3584).
     pub fn trap_oid(&self) -> Oid {
+        // Type 6 is enterprise-specific. The standard types are numbered from 1 below `snmpTraps`.
         match self.generic {
             6 => self.enterprise.join(&[0, self.specific]),
             generic => Oid::default().join(&[1, 3, 6, 1, 6, 3, 1, 1, 5, generic.saturating_add(1)]),

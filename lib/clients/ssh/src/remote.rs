@@ -43,8 +43,9 @@ pub fn expand_placeholders(arg: &str, host: &HostEntry) -> Result<String, String
 /// Returns the length of the rest of a template, given the text after its `{{`; `None` if this is JSON with
 /// doubled braces.
 fn template_length(text: &str) -> Option<usize> {
-    let end = text.find("}}").filter(|end| !text[..*end].contains('{'))?;
-    (!text.trim_start().starts_with(['"', '}'])).then_some(end + 2)
+    let end = text.find("}}")?;
+    let is_json = text[..end].contains('{') || text.trim_start().starts_with(['"', '}']);
+    if is_json { None } else { Some(end + "}}".len()) }
 }
 
 /// A placeholder's value for a host, or the reason why there is none.
@@ -81,7 +82,8 @@ pub enum Sudo {
 }
 
 impl Sudo {
-    /// Returns the way for a host: with its password if there is one, and else as the option or its record says.
+    /// Chooses how to become root: with `password` if there is one. Without one, sudo is used if it `is_requested`
+    /// or the host's record has `ssh.sudo`.
     ///
     /// # Errors
     /// Fails if the password is empty or has several lines.
@@ -98,23 +100,29 @@ impl Sudo {
 
     /// Returns the command line that runs `program`, a quoted program with its arguments, as root.
     ///
-    /// With a password, a first sudo gets only that, so a wrong one is tried once and no input is taken for a
-    /// second try. Whether the second sudo asks is up to sudoers, so its shell skips the input up to an empty line.
+    /// With a password, standard input must start with the three lines of [`Sudo::input`]:
+    ///
+    /// 1. The password. A subshell reads this line and pipes it alone to a first sudo, which only checks it. If it is
+    ///    wrong, that sudo finds no input for a second try, and the command line fails.
+    /// 2. The password again, for a second sudo, which starts a root shell. This sudo reads the line only if it asks
+    ///    for a password, which depends on sudoers.
+    /// 3. An empty line. The root shell discards all lines up to and including this one, and so also line 2 if sudo
+    ///    has left it. It then runs the program, which gets only its own input.
     pub fn command(&self, program: &str) -> String {
         match self {
             Self::Off => program.to_owned(),
             Self::NoPassword => format!("sudo -n {program}"),
             Self::Password(_) => {
-                let as_root =
-                    format!(r#"(while IFS= read -r line && [ -n "$line" ]; do :; done); exec {program}"#);
-                let check = r#"(IFS= read -r line && printf '%s\n' "$line" | sudo -S -p '' sh -c :)"#;
-                let both = format!("{check} && exec sudo -S -p '' sh -c {}", shell_word(&as_root));
-                format!("sh -c {}", shell_word(&both))
+                let check_password = r#"(IFS= read -r line && printf '%s\n' "$line" | sudo -S -p '' sh -c :)"#;
+                let skip_past_empty_line = r#"(while IFS= read -r line && [ -n "$line" ]; do :; done)"#;
+                let root_script = format!("{skip_past_empty_line}; exec {program}");
+                let script = format!("{check_password} && exec sudo -S -p '' sh -c {}", shell_word(&root_script));
+                format!("sh -c {}", shell_word(&script))
             }
         }
     }
 
-    /// Returns the bytes that must precede the program's own input.
+    /// Returns the bytes that must precede the program's own input. [`Sudo::command`] explains their lines.
     pub fn input(&self) -> Vec<u8> {
         match self {
             Self::Password(password) => format!("{password}\n{password}\n\n").into_bytes(),

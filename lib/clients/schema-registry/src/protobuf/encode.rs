@@ -25,6 +25,9 @@ fn to_message(descriptor: &MessageDescriptor, json: Json) -> Result<DynamicMessa
     let mut set = |number: u32, value: Value| {
         message.try_set_field_by_number(number, value).map_err(|error| ValueError::new(error.to_string()))
     };
+
+    // Find the number of the one field that holds the JSON. A wrapper has only field 1. `google.protobuf.Value` has a
+    // field for each kind: 1 null, 2 number, 3 string, 4 bool, 5 object, 6 list. All other types return early.
     let number = match (WellKnown::of(descriptor), json) {
         (Some(WellKnown::Json), Json::Missing | Json::Null) => {
             return set(1, Value::EnumNumber(0)).map(|()| message);

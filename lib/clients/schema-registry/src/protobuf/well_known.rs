@@ -39,6 +39,11 @@ impl WellKnown {
 
     /// Appends a time or a decimal. Returns `None` if the message is not a valid one.
     pub(crate) fn write(self, message: &DynamicMessage, out: &mut Vec<u8>) -> Option<()> {
+        // The fields are read by number, from 1:
+        // - Timestamp and Duration: seconds, nanos
+        // - Date: year, month, day
+        // - TimeOfDay: hours, minutes, seconds, nanos
+        // - Decimal: unscaled bytes, precision, scale
         let integer = |number| {
             let value = message.get_field_by_number(number)?;
             value.as_i64().or_else(|| value.as_i32().map(i64::from))
@@ -52,6 +57,7 @@ impl WellKnown {
             Self::Duration => {
                 out.push(b'"');
                 write::decimal(&nanos(integer(1)?, 2)?.to_be_bytes(), 9, out)?;
+                // Drop the fraction's trailing zeros, and the point if no digit follows it.
                 while out.pop_if(|byte| *byte == b'0').is_some() {}
                 out.pop_if(|byte| *byte == b'.');
                 out.extend_from_slice(b"s\"");

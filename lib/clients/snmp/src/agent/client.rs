@@ -172,8 +172,11 @@ impl Agent {
             // The first request is small, so that a timeout means that the agent is unreachable.
             let rows =
                 if self.transport.has_responded { (self.max_repetitions / oid_count).max(1) } else { 1 };
+            // In a `GetBulk` request, the field `error_index` holds `max-repetitions`.
             let request = Pdu { kind: PduType::GetBulk, error_index: rows, ..Pdu::request(last_oids) };
-            let response = self.request_checked(request, if rows > 1 { 1 } else { self.max_attempts });
+            // A request for several rows is not repeated as it is, but with fewer rows.
+            let max_attempts = if rows > 1 { 1 } else { self.max_attempts };
+            let response = self.request_checked(request, max_attempts);
             let is_overload =
                 |error: &Error| matches!(error.code, "timeout" | "protocol" | "failed" | "too-big");
             if !response.as_ref().is_err_and(is_overload) {

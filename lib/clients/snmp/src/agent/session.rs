@@ -49,6 +49,14 @@ pub(crate) enum Incoming {
 /// The OID of the `usmStats` counters, which reports use to state why a message was rejected (RFC 3414).
 const USM_STATS: &[u32] = &[1, 3, 6, 1, 6, 3, 15, 1, 1];
 
+// The last arcs of these counters.
+const UNSUPPORTED_SEC_LEVELS: u32 = 1;
+const NOT_IN_TIME_WINDOWS: u32 = 2;
+const UNKNOWN_USER_NAMES: u32 = 3;
+const UNKNOWN_ENGINE_IDS: u32 = 4;
+const WRONG_DIGESTS: u32 = 5;
+const DECRYPTION_ERRORS: u32 = 6;
+
 impl Session {
     pub(crate) fn new(credentials: &Credentials) -> Self {
         match credentials {
@@ -158,7 +166,7 @@ impl UserSession {
         let user = &self.login.name;
 
         Err(match counter {
-            Some(2 | 4) if !message.header.engine_id.is_empty() => {
+            Some(NOT_IN_TIME_WINDOWS | UNKNOWN_ENGINE_IDS) if !message.header.engine_id.is_empty() => {
                 self.clock = EngineClock {
                     boots: message.header.engine_boots,
                     time: message.header.engine_time,
@@ -170,11 +178,13 @@ impl UserSession {
                 }
                 return Ok(Incoming::Resync);
             }
-            Some(1) => auth_error(format!("it requires another security level for {user}"))
+            Some(UNSUPPORTED_SEC_LEVELS) => auth_error(format!("it requires another security level for {user}"))
                 .hint("the user may have no password there, or only one for signing"),
-            Some(3) => auth_error(format!("it has no user {user}")),
-            Some(5) => auth_error(format!("wrong password of {user}, or another algorithm than --auth")),
-            Some(6) => auth_error("wrong --privacy-password, or another algorithm than --privacy".to_owned()),
+            Some(UNKNOWN_USER_NAMES) => auth_error(format!("it has no user {user}")),
+            Some(WRONG_DIGESTS) => auth_error(format!("wrong password of {user}, or another algorithm than --auth")),
+            Some(DECRYPTION_ERRORS) => {
+                auth_error("wrong --privacy-password, or another algorithm than --privacy".to_owned())
+            }
             _ => Error::unavailable("protocol", "it rejects the messages for an unknown reason"),
         })
     }
