@@ -165,10 +165,13 @@ impl AwsArgs {
             region = aws::instance_region(&config, request_timeout).context(REGION_CONTEXT)?;
         }
 
-        let region =
-            region.or_else(|| if is_required { None } else { Some("us-east-1".to_owned()) }).ok_or_else(
-                || Error::invalid(REGION_CONTEXT, "no region given").hint("--region NAME, or AWS_REGION"),
-            )?;
+        let region = match region {
+            Some(region) => region,
+            None if is_required => {
+                return Err(Error::invalid(REGION_CONTEXT, "no region given").hint("--region NAME, or AWS_REGION"));
+            }
+            None => "us-east-1".to_owned(),
+        };
         let variant = config.endpoint_variant();
         let options = Options { credentials, region, endpoint: None, variant, http, request_timeout };
         Ok(Session { config, options })

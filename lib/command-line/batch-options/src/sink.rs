@@ -18,6 +18,9 @@ const SPOOL_CONTEXT: &str = "keeping rows for --into";
 
 /// The output of a source that follows a log. Each `state` argument is the content of the state file from which
 /// the source would resume after the rows written so far.
+///
+/// The source calls [`Sink::write`] for its rows, and [`Sink::finish`] at the end. In between, it offers its state
+/// to two methods: [`Sink::checkpoint`] saves it only with `--into`, and [`Sink::flush`] only without.
 pub struct Sink<'a> {
     out: &'a mut Out,
     print: fn(&mut Out, &[u8]) -> Result<()>,
@@ -55,7 +58,8 @@ impl<'a> Sink<'a> {
         self.spool.as_ref().is_none_or(Spool::has_capacity)
     }
 
-    /// Whether the source should go on reading what it has. After a command has failed, that fills the spool.
+    /// Whether the source should go on reading the input that is already there. After the commands have failed, it
+    /// does so until the spool is full, and the next run delivers those rows.
     pub fn is_open(&self) -> bool {
         !self.out.is_closed() && (!self.has_failed() || self.has_capacity())
     }
@@ -88,7 +92,9 @@ impl<'a> Sink<'a> {
     /// Logs that an endless source pauses, if the spool has become full since the last call.
     pub fn report_pause(&mut self) {
         let is_full = !self.has_capacity();
-        if !std::mem::replace(&mut self.was_full, is_full) && is_full && self.is_endless {
+        let has_become_full = is_full && !self.was_full;
+        self.was_full = is_full;
+        if has_become_full && self.is_endless {
             cli::warn_with_hint(
                 format!(
                     "the spool or its disk is full, with {} bytes waiting: reading pauses",
@@ -113,7 +119,8 @@ impl<'a> Sink<'a> {
         self.dirty_since.get_or_insert_with(Instant::now);
     }
 
-    /// Saves the state at once, and ends the batch. Without a spool, all rows must have been delivered, as before the first one is written.
+    /// Saves the state at once, and ends the batch. Without a spool, all rows must have been delivered,
+    /// as is the case before the first one is written.
     pub fn save(&mut self, state: &impl Serialize) -> Result<()> {
         match (&mut self.spool, &self.state_file) {
             (Some(spool), _) => spool.seal(state).context(SPOOL_CONTEXT),

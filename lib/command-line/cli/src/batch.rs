@@ -65,8 +65,8 @@ impl BatchId {
             .map_err(|reason: String| Error::invalid(format!("reading {BATCH_ID_VARIABLE}"), reason))
     }
 
-    /// Returns the number of the batch that this command got before, or 0. The commands before it in its pipeline may
-    /// have filtered out all rows of later ones.
+    /// Returns the number of the batch that this command got before, or 0. That is not always this batch's number
+    /// minus one: the command is not started for a batch whose rows its pipeline has all filtered out.
     pub fn previous_number(&self) -> u64 {
         let number = std::env::var("BAREPLANE_PREVIOUS_BATCH").ok().and_then(|text| text.parse().ok());
         number.unwrap_or(u64::MAX).min(self.number.saturating_sub(1))

@@ -41,8 +41,8 @@ impl BatchState {
         Self::open_with(path, batch, |_, error| Err(error))
     }
 
-    /// Like [`Self::open`], for a state that is worth less than going on. Under an unattended source, a file that is
-    /// damaged or belongs to other batches is put aside.
+    /// Like [`Self::open`], for a command that should rather lose its state than stop. Under an unattended source, a
+    /// file that is damaged or belongs to other batches is put aside.
     ///
     /// # Errors
     /// As [`Self::open`].

@@ -104,7 +104,7 @@ fn parse_and_run<A: Parser>(
         return print_text(&generated_text);
     }
 
-    // Arguments can be added only before a command has parsed anything.
+    // The help needs a copy to which it adds arguments, and clap allows that only before a command has parsed anything.
     let unbuilt = if argv.iter().any(|arg| arg == "-h" || arg == "--help" || arg == "help") {
         Some(command.clone())
     } else {

@@ -58,6 +58,8 @@ impl<'a> Invocation<'a> {
 /// Converts the command or its arguments, if these use the form that it does not declare.
 pub(crate) fn convert(command: Command, mut argv: Vec<OsString>) -> (Command, Vec<OsString>) {
     let invocation = Invocation::scan(&command, &argv);
+
+    // The command declares an option, but is given an operand: rewrite that to `--LONG=OPERAND`.
     if let (Some((option, long)), Some(&position)) = (option_for_operand(invocation.command), invocation.operands.first())
         // Where the document is optional, any other word is more likely a mistyped subcommand or value.
         && (long == "in" || option.is_required_set() || Path::new(&argv[position]).is_file())
@@ -67,6 +69,7 @@ pub(crate) fn convert(command: Command, mut argv: Vec<OsString>) -> (Command, Ve
         argv[position].push(operand);
     }
 
+    // The command declares an operand, but is given an option: redeclare the operand as that option.
     let given = operand_for_option(invocation.command).filter(|(_, long)| invocation.has_option(long));
     let Some((id, long)) = given.map(|(operand, long)| (operand.get_id().clone(), long)) else {
         return (command, argv);
@@ -111,6 +114,8 @@ fn operand_for_option(command: &Command) -> Option<(&Arg, &'static str)> {
     Some((operand, long))
 }
 
+/// Returns the option `--in` or `--pipeline` and its name, if the command has no operands, so that one may stand for
+/// the option.
 fn option_for_operand(command: &Command) -> Option<(&Arg, &'static str)> {
     let mut candidates =
         ["in", "pipeline"].into_iter().filter(|_| command.get_positionals().next().is_none());

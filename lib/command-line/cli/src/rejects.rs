@@ -13,16 +13,33 @@ use crate::{BatchId, Context, Error, Result};
 /// The writer of the `--reject` file. The file holds unsanitized rows, so only its owner may read it.
 ///
 /// When the command runs on a batch, rows are appended to those of earlier batches. A redelivered batch
-/// replaces the rows of its earlier attempt.
+/// replaces the rows of its earlier attempt. For that, a marker file records the offset at which a batch's rows
+/// start, before the first of them is written. If a later run finds a marker of its own batch, it truncates the file
+/// to that offset.
+///
+/// Both steps wait until the first write or flush: a command that finds the batch already done rejects nothing, and
+/// the earlier rows must stay.
 #[derive(Debug)]
 pub struct RejectWriter {
     file: BufWriter<File>,
     context: String,
-    /// The current batch and the path of its marker file, until rows of an earlier attempt have been removed.
-    batch: Option<(BatchId, PathBuf)>,
-    /// Set once the reject file is known to hold no rows of an earlier attempt at the current batch.
-    is_clean: bool,
+    marker_path: PathBuf,
+    marker_state: MarkerState,
 }
+
+/// What remains to be done about the marker file.
+#[derive(Debug)]
+enum MarkerState {
+    /// The marker has not been read, so the reject file may hold rows of an earlier attempt at this batch.
+    Unread(BatchId),
+    /// There are no such rows. The marker of this batch is still to be written, before its first row.
+    Unwritten(BatchId),
+    /// The marker names the current batch, or none is needed.
+    Done,
+}
+
+const MARKER_VERSION: u32 = 1;
+const MAX_MARKER_BYTES: u64 = 4096;
 
 /// The offset at which the rows of the last batch start, stored in `FILE.batch`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -61,53 +78,55 @@ impl RejectWriter {
         let mut marker_path = path.as_os_str().to_owned();
         marker_path.push(".batch");
         // A device or pipe cannot be truncated, so it needs no marker.
-        let batch = batch.filter(|_| file.metadata().is_ok_and(|metadata| metadata.is_file()));
-        let batch = batch.map(|batch| (batch, marker_path.into()));
-        Ok(Self { file: BufWriter::with_capacity(64 << 10, file), context, batch, is_clean: false })
+        let marker_state = match batch {
+            Some(batch) if file.metadata().is_ok_and(|metadata| metadata.is_file()) => MarkerState::Unread(batch),
+            _ => MarkerState::Done,
+        };
+
+        let file = BufWriter::with_capacity(64 << 10, file);
+        Ok(Self { file, context, marker_path: marker_path.into(), marker_state })
     }
 
-    /// Removes the rows of an earlier attempt at this batch. This is deferred until the first write or flush:
-    /// a command that finds the batch already done rejects nothing, and the earlier rows must stay.
-    fn discard_earlier_attempt(&mut self, is_writing: bool) -> Result<()> {
-        let Some((batch, marker_path)) = self.batch.as_ref().filter(|_| is_writing || !self.is_clean) else {
-            return Ok(());
+    /// Removes the rows of an earlier attempt at this batch, unless the marker was read before.
+    fn discard_earlier_attempt(&mut self) -> Result<()> {
+        let MarkerState::Unread(batch) = &self.marker_state else { return Ok(()) };
+
+        let length = self.file_length()?;
+        self.marker_state = match self.read_marker()? {
+            Some(marker) if marker.batch == batch.to_string() => {
+                self.file.get_ref().set_len(marker.offset.min(length)).context(&self.context)?;
+                MarkerState::Done
+            }
+            _ => MarkerState::Unwritten(batch.clone()),
         };
-
-        let file = self.file.get_ref();
-        let batch = batch.to_string();
-        let context = &self.context;
-        let length = file.metadata().context(context)?.len();
-        let marker: Option<BatchMarker> = match files::read(marker_path, 4096) {
-            Ok(marker_json) => Some(
-                serde_json::from_slice(&marker_json).invalid(format!("reading {}", marker_path.display()))?,
-            ),
-            Err(_) => None,
-        };
-
-        match marker {
-            Some(BatchMarker { version: 2.., .. }) => {
-                return Err(Error::invalid(
-                    format!("reading {}", marker_path.display()),
-                    "a newer version wrote it",
-                ));
-            }
-            Some(marker) if marker.batch == batch => {
-                file.set_len(marker.offset.min(length)).context(context)?;
-            }
-            _ if !is_writing => {
-                self.is_clean = true;
-                return Ok(());
-            }
-            _ => {
-                let marker_json = serde_json::to_vec(&BatchMarker { version: 1, batch, offset: length })
-                    .invalid(context)?;
-                files::replace(marker_path, &marker_json, &files::Attributes::mode(0o600))
-                    .context(context)?;
-            }
-        }
-
-        self.batch = None;
         Ok(())
+    }
+
+    /// Records that the rows of this batch start at the current end of the file, unless a marker does so already.
+    fn mark_batch_start(&mut self) -> Result<()> {
+        let MarkerState::Unwritten(batch) = &self.marker_state else { return Ok(()) };
+
+        let marker = BatchMarker { version: MARKER_VERSION, batch: batch.to_string(), offset: self.file_length()? };
+        let marker_json = serde_json::to_vec(&marker).invalid(&self.context)?;
+        files::replace(&self.marker_path, &marker_json, &files::Attributes::mode(0o600)).context(&self.context)?;
+        self.marker_state = MarkerState::Done;
+        Ok(())
+    }
+
+    /// Returns the marker; `None` if its file is missing or cannot be read.
+    fn read_marker(&self) -> Result<Option<BatchMarker>> {
+        let Ok(marker_json) = files::read(&self.marker_path, MAX_MARKER_BYTES) else { return Ok(None) };
+
+        let context = format!("reading {}", self.marker_path.display());
+        let marker: BatchMarker = serde_json::from_slice(&marker_json).invalid(&context)?;
+        if marker.version > MARKER_VERSION {
+            return Err(Error::invalid(context, "a newer version wrote it"));
+        }
+        Ok(Some(marker))
+    }
+
+    fn file_length(&self) -> Result<u64> {
+        Ok(self.file.get_ref().metadata().context(&self.context)?.len())
     }
 
     /// Appends one rejected row.
@@ -115,7 +134,8 @@ impl RejectWriter {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn write(&mut self, reject: &Reject) -> Result<()> {
-        self.discard_earlier_attempt(true)?;
+        self.discard_earlier_attempt()?;
+        self.mark_batch_start()?;
         let mut line = serde_json::to_vec(reject).invalid(&self.context)?;
         line.push(b'\n');
         self.file.write_all(&line).context(&self.context)
@@ -126,7 +146,7 @@ impl RejectWriter {
     /// # Errors
     /// Fails if the file cannot be written.
     pub fn flush(&mut self) -> Result<()> {
-        self.discard_earlier_attempt(false)?;
+        self.discard_earlier_attempt()?;
         self.file.flush().context(&self.context)
     }
 

@@ -21,7 +21,9 @@ pub(crate) fn render(name: &str, invocation: &Invocation, source: &str) -> Strin
     let usage = command.clone().bin_name(&name).render_usage().to_string();
     let mut text = wrap_text("", &command.get_about().map_or_default(ToString::to_string), COLUMNS);
     for line in usage.lines() {
-        text += &wrap_text(&line[..7], &line[7..], COLUMNS);
+        // clap indents the later lines by the width of the first one's label.
+        let (label, synopsis) = line.split_at("Usage: ".len());
+        text += &wrap_text(label, synopsis, COLUMNS);
     }
 
     text += "\n";
@@ -47,11 +49,14 @@ pub(crate) fn render(name: &str, invocation: &Invocation, source: &str) -> Strin
     args.retain(|arg| arg.get_help_heading() != Some(COMMON_OPTIONS_HEADING) && arg.get_id() != "help");
     args.sort_by_key(|arg| {
         let uses = words.iter().filter(|word| arg.get_long() == Some(word)).count();
+        // `--ca-file` ranks as if an example used it.
+        let uses = uses.max(usize::from(arg.get_long() == Some("ca-file")));
+        // `twin` is the second form of the input argument, which `operands::document` adds.
         let is_minor = matches!(arg.get_id().as_str(), "twin" | "version");
         (
             !arg.is_positional(),
             !arg.is_required_set(),
-            std::cmp::Reverse(uses.max(usize::from(arg.get_long() == Some("ca-file")))),
+            std::cmp::Reverse(uses),
             is_minor,
             arg.get_help_heading().is_some(),
         )
@@ -82,6 +87,7 @@ pub(crate) fn first_example(examples: &str, name: &str) -> Option<String> {
         Some(words[start..length.map_or(words.len(), |length| at + length)].join(" "))
     });
     let is_narrow = |call: &String| wrap_command(call).lines().all(|line| line.chars().count() <= COLUMNS);
+    // Examples of one and of two lines count as equally short, so the first of them wins.
     calls.filter(is_narrow).min_by_key(|call| wrap_command(call).lines().count().max(2))
 }
 
@@ -123,6 +129,7 @@ pub(crate) fn choices(arg: &Arg) -> String {
 
 /// Renders a label, the first clause of its description, and its choices.
 fn row(label: &str, description: &str, choices: &str) -> String {
+    // The description is not cut inside brackets, such as those around a default.
     let clause = ["; ", ". "].iter().fold(description, |text, end| {
         text.split(end)
             .next()

@@ -41,6 +41,7 @@ fn first_version() -> u32 {
 /// # Errors
 /// Returns `error` if the file cannot be read at all, or if it has a newer version than `max_version`.
 pub fn quarantine_state(path: &Path, max_version: u64, error: Error) -> Result<()> {
+    // The version is in the file's JSON object, or in its first line if other content follows a header.
     let is_damaged = files::read(path, files::MAX_STATE_BYTES).is_ok_and(|content| {
         let first_line = content.split(|byte| *byte == b'\n').next().unwrap_or_default();
         [&content, first_line].iter().all(|json| files::unsupported_version(json, max_version).is_none())

@@ -97,7 +97,8 @@ fn synonyms<'a>(table: &'a [(&str, &'a str)], word: &str) -> impl Iterator<Item 
     table.iter().filter(move |(theirs, _)| is_listed(theirs, word)).flat_map(|(_, ours)| ours.split(' '))
 }
 
-/// Returns the name of which `word` is a misspelling: by one edit, or by two in a long name.
+/// Returns the name of which `word` is a misspelling. A name of 4 to 9 bytes may differ by one edit, a longer
+/// one by two, and a shorter one by none.
 pub fn mistyped<'a>(word: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase().replace('_', "-");
     let distances = names.into_iter().map(|name| (strsim::osa_distance(&word, name), name));

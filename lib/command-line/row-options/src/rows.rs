@@ -117,8 +117,10 @@ impl Rows {
         if self.is_converted() { Some(SourceColumns::new(columns)) } else { None }
     }
 
-    /// Returns those of [`Rows::columns`] that may add to or change a table with the columns `target`. A guess counts
-    /// only for a new column that has values, and only `--column-type` turns a column into text.
+    /// Returns those of [`Rows::columns`] that may add to or change a table with the columns `target`.
+    ///
+    /// A type that was guessed from a sample counts only for a column that the table lacks and that has values. An
+    /// existing column becomes text only if `--column-type` says so for a CSV file, not by another format's schema.
     pub fn columns_for(&self, target: &[(String, String)]) -> Option<SourceColumns> {
         let mut source = self.columns()?;
         source.columns.retain(|(name, type_name)| {
@@ -163,7 +165,7 @@ impl Rows {
 
 impl Read for Rows {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // Parquet is read past the source, which would notice the signal.
+        // Parquet is read from the file directly, bypassing the interruptible source, so check for a stop here.
         if self.is_converted() && self.stop.is_requested() {
             return Err(io::Error::new(ErrorKind::TimedOut, self.stop.reason()));
         }

@@ -49,7 +49,7 @@ impl RejectProducer {
 
         let mut json = serde_json::to_vec(reject).invalid(&context)?;
         if json.len() + OVERHEAD_BYTES > self.limits[&topic] {
-            // The input still has the row.
+            // The record is too large with the row. Leave the row out: the input topic still has it.
             let without_row = Reject { row: None, row_text: None, row_b64: None, ..reject.clone() };
             json = serde_json::to_vec(&without_row).invalid(&context)?;
         }

@@ -67,7 +67,8 @@ impl RejectTopics {
         self.snapshot = snapshot;
     }
 
-    /// Ends the alarm for the rows before a snapshot, with the next sync.
+    /// Starts counting the bad rows of a new snapshot. The next sync clears the count of earlier rows in the group,
+    /// which ends the alarm about them.
     pub fn start_snapshot(&mut self, snapshot: u64) {
         self.snapshot = snapshot;
         self.count(0);
