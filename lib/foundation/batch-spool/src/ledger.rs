@@ -101,8 +101,10 @@ impl Ledger {
             return Err(Error::InvalidState(message));
         }
 
-        // A new command gets only future batches.
+        // The state of an earlier release has no `last_reached` for its commands.
         ledger.last_reached.resize(ledger.first_unacked.len(), 0);
+
+        // A new command gets only future batches.
         ledger.last_reached.resize(command_count, ledger.next_number.saturating_sub(1));
         ledger.first_unacked.resize(command_count, ledger.next_number);
         Ok(ledger)

@@ -13,8 +13,8 @@ use crate::pace::Pace;
 use crate::shell::{Scratch, Shell};
 use crate::{Buffering, Error, Pipeline, Result};
 
-/// The environment variable with the number of the last batch that the command got, or 0 if none is known. The
-/// commands before it may have filtered out all rows of later ones.
+/// The environment variable with the number of the last batch that reached the pipeline's last command, or 0 if none
+/// is known. A batch does not reach it if the commands before it filter out all rows.
 const PREVIOUS_BATCH_VARIABLE: &str = "BAREPLANE_PREVIOUS_BATCH";
 
 /// The environment variable that tells a command that it runs unattended, and is retried after a failure.
@@ -51,7 +51,8 @@ pub(crate) struct SharedState {
     pub(crate) shell: Shell,
     pub(crate) batch_id_variable: &'static str,
     pub(crate) buffering: Option<Buffering>,
-    /// `None` unless the spool is unattended.
+    /// Set only if the spool is unattended: it has a [`Buffering::report_retry`], and so retries failed deliveries and
+    /// skips damaged batches instead of stopping. `disk.is_some()` is the test for that mode.
     pub(crate) disk: Option<Disk>,
     pub(crate) first_batch_number: u64,
     pub(crate) queue: Mutex<BatchQueue>,
@@ -157,7 +158,8 @@ impl SharedState {
             drop(queue);
 
             let failure = CommandFailure { command: command.name().to_owned(), error };
-            // A command that was terminated because of a stop request has not failed.
+            // The failure is not recorded in three cases: a stop request has terminated the command; the batch is
+            // damaged, so that the next round skips it; or the delivery is retried after a delay.
             let goes_on = self.shell.stop.is_requested()
                 || self.disk.is_some() && batch.is_damaged(&self.state_path, true)
                 || worker.is_unattended && self.wait_to_retry(&failure, failure_count);
@@ -169,7 +171,8 @@ impl SharedState {
         }
     }
 
-    /// Reports a failure and backs off, if the delivery is to be retried. Status 1 is a verdict, and not retried.
+    /// Reports a failure and backs off, if the delivery is to be retried. Returns whether it is.
+    /// Exit status 1 means that the command has answered no, and is not retried.
     fn wait_to_retry(&self, failure: &CommandFailure, failure_count: u32) -> bool {
         let is_transient = failure.error.kind() == FaultKind::Unavailable
             && !matches!(failure.error, Error::Status { status: 1, .. } | Error::Unread { .. });
@@ -211,6 +214,8 @@ impl SharedState {
         None
     }
 
+    /// Checks a batch and runs the pipeline on it. Returns whether any rows reached the last command, which none do if
+    /// an unattended spool skips the batch as damaged.
     fn deliver(
         &self,
         command_index: usize,
@@ -264,7 +269,8 @@ impl SharedState {
         let delivered_batches = queue.ledger.drain_acknowledged();
         let remove_delivered = || delivered_batches.iter().for_each(|batch| batch.remove(&self.state_path));
         match queue.ledger.write(&self.state_path, &queue.source_state) {
-            // A kill in between makes the next run count these batches as lost, but it goes on.
+            // The disk is full, so delete the delivered batches first to make room for the state. If the process is
+            // killed before the write, the next run counts these batches as lost, but it goes on.
             Err(Error::File(error)) if error.is_disk_full() && self.disk.is_some() => {
                 remove_delivered();
                 queue.ledger.write(&self.state_path, &queue.source_state)?;

@@ -62,6 +62,10 @@ impl Shell {
 
     /// Delivers a batch to a pipeline. Succeeds only if all commands succeed and the input was fully read.
     ///
+    /// The commands before the last one run to their end first, with their output kept in a file. The last command
+    /// therefore never takes partial output for a whole batch. If the disk is tight, a pipeline that ends with efk-ship
+    /// runs as one pipe instead. For any other, the output is then kept in memory once a delivery has failed.
+    ///
     /// Returns whether any rows reached the last command.
     pub(crate) fn deliver(
         &self,
@@ -96,13 +100,14 @@ impl Shell {
         let status = self.wait(&mut child)?;
         check_exit(status, &rows, "it")?;
 
-        // After other commands, a background process may still be reading the file.
+        // The file is reused only between known commands. Others may have left a background process that reads it.
         scratch.spare_file =
             if pipeline.can_write_to_file() && pipeline.ends_with_shipper() { Some(rows) } else { None };
         Ok(true)
     }
 
-    /// Runs the commands before the last one on a batch, and returns a file with their complete output.
+    /// Runs the commands before the last one on a batch, and returns a file with their complete output. If
+    /// `is_direct`, that file is their standard output; otherwise they write to a pipe that is copied into it.
     fn run_upstream(
         &self,
         script: &str,

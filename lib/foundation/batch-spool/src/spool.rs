@@ -49,6 +49,13 @@ pub struct SpoolSettings {
 }
 
 /// Collects rows into durable batches and delivers them, with one worker thread for each command.
+///
+/// The source appends rows with [`Spool::write`], and calls [`Spool::mark`] wherever it could resume. A batch that is
+/// full or old enough is sealed at such a mark: it is synced, listed in the state file together with the source's
+/// state, and queued for the workers. [`Spool::finish`] ends the run.
+///
+/// A spool with a [`Buffering::report_retry`] is called unattended. It retries failed deliveries, skips damaged
+/// batches, and watches the free disk space.
 #[derive(Debug)]
 pub struct Spool {
     shared: Arc<SharedState>,
@@ -191,6 +198,8 @@ impl Spool {
         if is_full || !is_behind {
             return self.seal(state).map(|()| true);
         }
+
+        // The commands are behind, so the batch stays open and grows. Its rows still become durable on time.
         if is_old {
             self.sync(state)?;
             (self.first_mark_at, self.is_overdue) = (None, self.open_batch.is_some());

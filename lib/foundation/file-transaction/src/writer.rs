@@ -13,6 +13,10 @@ use crate::{Error, FileTree, Plan, Result};
 use files::{Attributes, Lock};
 
 /// Exclusive write access to a tree; holds the tree's lock until it is dropped.
+///
+/// Call [`TreeWriter::recover`] first. [`TreeWriter::apply`] then makes a change in three steps, which a caller may
+/// also take one by one: [`TreeWriter::begin`], [`TreeWriter::install`] and [`TreeWriter::commit`]. A change that
+/// must be confirmed gets [`TreeWriter::mark_unconfirmed`] before its commit.
 #[derive(Debug)]
 pub struct TreeWriter {
     pub(crate) tree: FileTree,

@@ -88,6 +88,7 @@ impl<W: AsFd> InterruptibleWriter<W> {
                 break;
             }
 
+            // With no events requested, poll reports only an error, which means that the reader has closed the pipe.
             let mut fds = [PollFd::new(self.output.as_fd(), PollFlags::empty())];
             if poll(&mut fds, PollTimeout::ZERO)? > 0 {
                 return Err(ErrorKind::BrokenPipe.into());

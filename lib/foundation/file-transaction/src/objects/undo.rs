@@ -87,11 +87,15 @@ enum UndoAction {
 fn undo_action(server: &impl ObjectServer, operation: &Operation, live: Option<&Value>) -> UndoAction {
     // The server may have stored something other than what was sent.
     let written_object = operation.read_back.as_ref().or(operation.after.as_ref());
-    // `after` is tested first, because `before` may be a subset of it.
-    if !is_in_sync(server, live, operation.after.as_ref()) && live != written_object {
+    // `after` is tested before `before`: if apply only added fields, the object may be in sync with both.
+    let is_still_applied = is_in_sync(server, live, operation.after.as_ref()) || live == written_object;
+    if !is_still_applied {
         let is_reverted = is_in_sync(server, live, operation.before.as_ref());
         return if is_reverted { UndoAction::AlreadyReverted } else { UndoAction::Conflict };
     }
+
+    // If other fields were edited since, only the applied ones are reverted. An object that apply created would have
+    // to be deleted, and the edits with it.
     match (live, &operation.read_back) {
         (Some(live), Some(read_back)) if server.is_edited(live, read_back) => match &operation.before {
             Some(before) => UndoAction::Write(revert_fields(Some(before), Some(read_back), Some(live))),

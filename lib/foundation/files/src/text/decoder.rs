@@ -59,6 +59,7 @@ impl<R: Read> TextDecoder<R> {
         self.decompressor = Decompressor::detect(&head)?;
         if self.decompressor.is_some() {
             self.compressed_bytes = std::mem::take(&mut head);
+            // Decompress enough of the text to detect its encoding.
             while head.len() < 4 && self.read_bytes(&mut head)? {}
         }
 
@@ -113,6 +114,7 @@ impl<R: Read> TextDecoder<R> {
         self.may_have_output || self.consumed_bytes < self.compressed_bytes.len()
     }
 
+    /// Appends the next chunk to `out`, decompressed but not transcoded. Returns `false` at the end of the input.
     fn read_bytes(&mut self, out: &mut Vec<u8>) -> io::Result<bool> {
         let mut buffer = std::mem::take(&mut self.buffer);
         let fill_result = self.fill(&mut buffer);

@@ -46,6 +46,7 @@ impl Layout {
                     _ => Ok(Some(Self::Lines)),
                 }
             }
+            // This is not JSON. Recognizing another format takes two complete lines.
             _ if !must_decide && trimmed_head.split(|byte| *byte == b'\n').nth(2).is_none() => Ok(None),
             _ => match ForeignFormat::detect_text(&String::from_utf8_lossy(trimmed_head)) {
                 Some(foreign) => Err(Error::ForeignFormat(foreign)),
