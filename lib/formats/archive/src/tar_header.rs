@@ -22,6 +22,8 @@ const MTIME: Range<usize> = 136..148;
 const CHECKSUM: Range<usize> = 148..156;
 const MAGIC_AND_VERSION: Range<usize> = 257..265;
 const PREFIX: Range<usize> = 345..500;
+/// The shorter prefix of the program star, which stores timestamps after it.
+const STAR_PREFIX: Range<usize> = 345..476;
 const BASE_256_FLAG: u8 = 0x80;
 
 /// A header.
@@ -68,9 +70,8 @@ pub fn is_intact(block: &Block) -> bool {
 pub fn append_path(block: &Block, path: &mut Vec<u8>) {
     if block[MAGIC_AND_VERSION].starts_with(b"ustar\0") && block[PREFIX.start] != 0 {
         let is_star_format = block.ends_with(b"tar\0");
-        path.extend_from_slice(until_nul(
-            &block[PREFIX.start..if is_star_format { 476 } else { PREFIX.end }],
-        ));
+        let prefix = if is_star_format { STAR_PREFIX } else { PREFIX };
+        path.extend_from_slice(until_nul(&block[prefix]));
         path.push(b'/');
     }
     path.extend_from_slice(until_nul(&block[NAME]));

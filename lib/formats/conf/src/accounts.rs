@@ -86,6 +86,7 @@ impl ShadowEntry {
             return Expiry::Account;
         }
 
+        // In shadow(5), day 0 means that the user must change the password at the next login.
         if self.changed_on == Some(0) {
             return Expiry::Password;
         }
@@ -144,9 +145,7 @@ pub fn parse_group(text: &str) -> Vec<Group> {
 pub fn parse_shadow(text: &str) -> Vec<ShadowEntry> {
     let parse_entry = |(line, fields): (u32, Vec<&str>)| {
         let [name, hash, ..] = fields[..] else { return None };
-        let parse_days_field = |index: usize| {
-            fields.get(index)?.parse().ok().filter(|parse_days_field: &i64| *parse_days_field >= 0)
-        };
+        let parse_days_field = |index: usize| fields.get(index)?.parse().ok().filter(|days: &i64| *days >= 0);
 
         Some(ShadowEntry {
             line,

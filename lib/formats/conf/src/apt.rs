@@ -110,6 +110,7 @@ impl SourcesFile {
                 let lines = self.line_ranges().into_iter().enumerate().filter(|(index, line)| {
                     let content = &self.contents
                         [line.start..line.start + uncommented_len(&self.contents[line.clone()])];
+                    // An exact path takes no components, and any other suite needs at least one.
                     let has_valid_components =
                         |source: &Source| source.suites[0].ends_with('/') == source.components.is_empty();
                     !content.trim().is_empty()
@@ -380,6 +381,7 @@ impl SourcesFile {
                 let end =
                     self.contents[end..].find('\n').map_or(self.contents.len(), |newline| end + newline + 1);
                 self.contents.replace_range(field.span.start..end, "");
+                // The field may be repeated.
                 self.set_field(index, name, None);
             }
             (None, Some(value)) => {

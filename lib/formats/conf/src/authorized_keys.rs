@@ -128,9 +128,9 @@ pub fn parse_keys(text: &str) -> Vec<Key> {
         let (kind, _) = KEY_TYPES.into_iter().find(|(kind, _)| *kind == type_name)?;
         Some(Key { options, kind, blob: BASE64.decode(tokens.next()?.as_bytes()).unwrap_or_default() })
     };
-    let parse_line = |parse_line| {
-        parse_key(Options::default(), parse_line)
-            .or_else(|| Options::parse(parse_line).and_then(|(options, rest)| parse_key(options, rest)))
+    let parse_line = |line| {
+        parse_key(Options::default(), line)
+            .or_else(|| Options::parse(line).and_then(|(options, rest)| parse_key(options, rest)))
     };
     content_lines(text).filter_map(parse_line).collect()
 }

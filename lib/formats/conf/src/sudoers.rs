@@ -142,6 +142,8 @@ impl Sudoers {
                 && rule.not_after.as_deref().is_none_or(|time| time >= caller.now)
         };
         let rules: Vec<_> = self.rules.iter().filter(applies_to_caller).collect();
+
+        // For each command, the last rule that mentions it allows or denies it. Collect the passwords of those allowed.
         let passwords = ROOT_COMMANDS.iter().filter_map(|command| {
             let is_match = |name: &str| matches_command(name, command);
             let (rule, is_allowed) = rules.iter().rev().find_map(|rule| {

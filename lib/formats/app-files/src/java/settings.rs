@@ -64,7 +64,7 @@ impl Settings {
         self.values.keys().map(String::as_str)
     }
 
-    /// Returns a setting with its placeholders replaced; `None` if it is unset, or needs a variable that is.
+    /// Returns a setting with its placeholders replaced; `None` if it is unset, or needs an unset variable.
     pub fn get(&self, key: &str) -> Option<String> {
         self.expand(self.raw(key)?, &mut 0)
     }
@@ -107,7 +107,8 @@ impl Settings {
         variable.or_else(|| self.values.get(key))
     }
 
-    /// `count` is the number of placeholders so far, which ends a cycle.
+    /// Replaces each `${NAME}` and `${NAME:DEFAULT}`, recursively; `None` if one has no value or no end. `count` is the
+    /// number of placeholders so far, whose limit ends a cycle.
     fn expand(&self, text: &str, count: &mut usize) -> Option<String> {
         let Some((before, rest)) = text.split_once("${") else { return Some(text.to_owned()) };
         *count += 1;
@@ -115,6 +116,7 @@ impl Settings {
             return None;
         }
 
+        // Find the matching brace: a default may hold placeholders too.
         let mut depth = 1;
         let end = rest.find(|character| {
             depth += i32::from(character == '{') - i32::from(character == '}');
@@ -170,7 +172,8 @@ fn parse_properties(text: &str) -> Vec<Variables> {
 }
 
 fn parse_yaml(text: &str) -> Option<Vec<Variables>> {
-    // Maven replaces `@name@` in a source file. Before that, a value that starts with it is no YAML.
+    // A source file may have placeholders `@name@`, which Maven replaces in the build. A plain YAML value must not
+    // start with `@`, so put `_` before it.
     let text = text.replace(" @", " _@").replace("[@", "[_@").replace(",@", ",_@");
     let stream = Stream::parse(&text).ok()?;
     let to_variables = |root| {

@@ -36,7 +36,8 @@ struct Parser {
     substitutions: Vec<Pipeline>,
     depth: usize,
     separators: Vec<Separator>,
-    /// Set if the current top-level list has a `!` or `&&` that can determine its status.
+    /// Set if the current top-level list has a `!` or `&&` that can determine its status. `set -e` (errexit) does not
+    /// end the script when a command fails after `!` or before `&&`.
     bypasses_errexit: bool,
 }
 
@@ -462,7 +463,8 @@ impl Parser {
             self.skip_separators(pipelines.len())?;
             for &end in terminators {
                 if self.accept(end)? {
-                    // A condition is no failure, and `set -e` does see the status of a subshell.
+                    // A `!` or `&&` in these lists does not count for the outer one: the status of a condition is no
+                    // failure, and `set -e` does see the status of a subshell.
                     if matches!(end, "then" | "do" | ")") {
                         self.bypasses_errexit = outer_bypasses_errexit;
                     }
@@ -484,6 +486,7 @@ impl Parser {
             }
 
             let pipeline = Pipeline { and_end: and_end.take(), ..self.parse_pipeline()? };
+            // `|| true` and `|| :` discard the status of the pipeline before them.
             if let ([stage], Some(last), true) = (&pipeline.stages[..], pipelines.last_mut(), follows_or) {
                 last.is_status_ignored =
                     matches!(stage.words.first().map(String::as_str), Some("true" | ":"));
@@ -493,6 +496,7 @@ impl Parser {
             follows_or = self.accept("||")?;
             if follows_or || self.accept("&&")? {
                 and_end = if follows_or { None } else { Some(self.position) };
+                // `&&` sets the flag. `||` clears it only at the top level, where it handles every failure before it.
                 self.bypasses_errexit = !follows_or || (self.depth > 1 && self.bypasses_errexit);
                 while *self.peek()? == Token::Newline {
                     self.lookahead = None;

@@ -98,6 +98,7 @@ fn read_first_entry(input: &mut (impl Read + Seek)) -> Result<(Metadata, Vec<u8>
 
 /// Compares the list with the `actual` checksums, and returns the snapshot's.
 fn verify_checksums(list: &str, actual: &BTreeMap<String, String>) -> Result<String> {
+    // A malformed line counts as an entry for the list itself, which `actual` never has, and so fails below.
     let lines = list.lines().map(|line| line.split_once("  ").unwrap_or(("", CHECKSUMS_ENTRY)));
     let mut expected: BTreeMap<_, _> = lines.map(|(sha256, name)| (name, sha256)).collect();
     let snapshot_sha256 =

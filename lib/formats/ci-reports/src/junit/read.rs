@@ -165,6 +165,7 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
         }
     }
 
+    // A suite comes after its parent, so in reverse order its total is complete before it is added to the parent's.
     for index in (0..suites.len()).rev() {
         let direct = suites[index].direct_counts;
         suites[index].total_counts.merge(direct);

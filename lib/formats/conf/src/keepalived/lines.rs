@@ -40,12 +40,17 @@ struct Preprocessor {
 }
 
 impl Preprocessor {
+    /// Processes one line: a parameter's definition, a directive that is not evaluated (`~SEQ`, `include`), a line
+    /// with parameters to expand, or a plain one. `depth` counts the expansions that have produced it.
     fn add(&mut self, number: u32, line: &str, depth: usize) {
         let mut line = line.trim();
         if let Some(conditional) = line.strip_prefix('@') {
             let (condition, rest) = conditional.split_once([' ', '\t']).unwrap_or((conditional, ""));
             let id = condition.trim_start_matches('^');
-            if (*self.config_id.get_or_insert_with(|| id.to_owned()) == id) == condition.starts_with('^') {
+            // `@ID` selects the line for that ID, and `@^ID` for all others. The first ID in the file is assumed.
+            let is_own_id = *self.config_id.get_or_insert_with(|| id.to_owned()) == id;
+            let is_selected = if condition.starts_with('^') { !is_own_id } else { is_own_id };
+            if !is_selected {
                 return;
             }
             line = rest.trim();
