@@ -134,6 +134,8 @@ impl CredentialsProvider {
         })
     }
 
+    /// Returns the cached credentials, after loading new ones if their renewal is due or they are the `rejected` ones.
+    /// If that load fails, the cached ones are still returned, unless they were rejected or have expired.
     fn current(
         &self,
         now: &dyn Fn() -> SystemTime,
@@ -155,7 +157,9 @@ impl CredentialsProvider {
                 }
                 Err(failure) => {
                     let message = format!("renewing the credentials: {}", failure.message);
-                    state.failure.insert((now(), FailureReason { message, ..failure })).1.clone()
+                    let failure = FailureReason { message, ..failure };
+                    state.failure = Some((now(), failure.clone()));
+                    failure
                 }
             },
         };

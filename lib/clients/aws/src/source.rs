@@ -122,6 +122,7 @@ impl ProfileChain {
         let name = config.profile_name();
         let mut chain =
             Self { name: encode_name(name), profiles: BTreeMap::new(), other_sections: String::new() };
+        // Follows `source_profile` from role to role, and stops at a profile that is already in the chain.
         let mut next_name = Some(name.to_owned());
         while let Some(name) = next_name.filter(|name| !chain.profiles.contains_key(&encode_name(name))) {
             let mut settings = if source == Source::WebIdentity {
@@ -216,7 +217,9 @@ fn adapt_profile(config: &SharedConfig, name: &str, settings: &mut Settings) -> 
         return Err(invalid(message).hint("indent all settings of a profile equally"));
     }
 
+    // Nested settings, such as `s3.addressing_style`, do not concern credentials.
     settings.retain(|setting, _| !setting.contains('.'));
+    // Keys in the credentials file take precedence over a process and a login session.
     if config.credentials.get(name).is_some_and(|settings| settings.contains_key("aws_access_key_id")) {
         settings.retain(|setting, _| !["credential_process", "login_session"].contains(&&**setting));
     }

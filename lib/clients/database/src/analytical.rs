@@ -140,6 +140,7 @@ impl Reader {
         let output = if options.columns.is_empty() { catalog.clone() } else { find_all(&options.columns)? };
         let cursor = find_all(&options.cursor)?;
         let table = session.table_expression(table)?;
+        // Without a key, all cursor columns form the group of equal rows.
         let start_bound = options.start_bound(cursor.len(), (cursor.len(), false))?;
         let clauses = clauses(&*session, &cursor, Selection::From(start_bound.as_ref()), &options);
 
@@ -183,12 +184,11 @@ impl Reader {
 
         batch.lines.extend_from_slice(b"}\n");
         let cursor = Cursor(&self.selected[count..], &row[count..]);
-        if self
-            .options
-            .overlap
-            .as_mut()
-            .map_or(Ok(true), |overlap| overlap.is_new(&cursor, &batch.lines, line_start))?
-        {
+        let is_new = match &mut self.options.overlap {
+            Some(overlap) => overlap.is_new(&cursor, &batch.lines, line_start)?,
+            None => true,
+        };
+        if is_new {
             batch.add_row(json_nulls);
         } else {
             batch.drop_duplicate(line_start);
@@ -198,7 +198,10 @@ impl Reader {
     }
 }
 
-/// Returns WHERE and ORDER BY. Neither system prunes its blocks by a comparison of tuples, so that is written out.
+/// Returns the WHERE and ORDER BY clauses.
+///
+/// Neither system skips blocks for a comparison of tuples. So `(a, b) > (1, 2)` is written as
+/// `a >= 1 AND (a > 1 OR b > 2)`, which is built from the last column to the first.
 fn clauses(session: &dyn Session, cursor: &[Column], selection: Selection, options: &ReadOptions) -> String {
     let names: Vec<_> = cursor.iter().map(|column| session.quote_identifier(&column.name)).collect();
     let nullable = cursor.iter().zip(&names).filter(|(column, _)| column.is_nullable);

@@ -62,7 +62,7 @@ pub struct Followed {
     pub lines: Vec<u8>,
     /// The reason why no further changes are read.
     pub stale: Option<String>,
-    /// Whether that reason would also apply after a new snapshot.
+    /// Whether the reason in `stale` would also apply after a new snapshot.
     pub is_unsupported: bool,
     /// Set by a caller that wants findings in place of a stale table.
     pub report: Option<Report>,
@@ -85,7 +85,7 @@ impl Followed {
         }
     }
 
-    /// Takes further columns. Any other difference makes the table stale.
+    /// Adds columns that were appended to the table to its bookmark. Any other difference makes the table stale.
     pub(crate) fn set_columns(&mut self, columns: &SourceColumns) {
         let known = &mut self.bookmark.columns;
         if !columns.extends(known) {
@@ -115,19 +115,29 @@ pub enum Progress {
     Committed,
     /// Between two transactions, with further ones waiting.
     Behind,
-    /// At or past the goal. An end is that of the first read since the reader was last caught up.
+    /// At or past the goal. For [`Goal::End`], the end of the log is queried once, and stays the goal of the
+    /// following reads until one of them returns this value.
     CaughtUp,
 }
 
 /// The log of a database. After an error for which [`is_log_lost`] holds, all tables need new snapshots.
+///
+/// # Order of calls
+/// 1. A caller whose state is the [`Checkpoint`] of a single table converts it with [`Self::adopt`].
+/// 2. If the stored position has an `at`, the caller continues there with [`Self::resume`]. Otherwise it calls
+///    [`Self::claim`], stores the returned position, and only then calls [`Self::start`], which creates the slot. A
+///    run that is killed in between thus recognizes the slot as its own.
+/// 3. [`Self::snapshot`] starts the copy of each table that needs one, and returns the table's bookmark.
+/// 4. [`Self::read`] appends changes to the tables. Between two transactions, the caller stores these changes, the
+///    bookmarks and [`Self::position`], and then calls [`Self::confirm`].
 #[expect(clippy::missing_errors_doc, reason = "each method fails on a database error")]
 pub trait ChangeLog {
     /// Checks the rights that opening the log has not checked, without disturbing a running reader.
     fn check_access(&mut self) -> Result<()> {
         Ok(())
     }
-    /// Returns a position that marks the slot as the caller's, who stores it before [`Self::start`]. Fails if the slot
-    /// exists, and `stored` does not mark it.
+    /// Returns a position without `at` that records the replication slot as the caller's. Fails if the slot already
+    /// exists and `stored` does not name it, because it may then be another reader's. `MySQL` has nothing to claim.
     fn claim(&mut self, stored: Option<&LogPosition>) -> Result<LogPosition>;
     /// Returns what [`Self::resume`] needs to continue from the checkpoint of one table, which `options` selects. The
     /// slot and the publication must be those of the checkpoint. Whatever has happened to the table since makes it stale
@@ -153,7 +163,7 @@ pub trait ChangeLog {
     fn find_gap(&mut self, _options: &ReadOptions) -> Result<Option<Warning>> {
         Ok(None)
     }
-    /// Returns why the server gets none of the application's changes, if it does not.
+    /// Returns a message if the server is a replica that has stopped replicating, so that its log gets no changes.
     fn find_standstill(&mut self) -> Result<Option<String>> {
         Ok(None)
     }
@@ -162,11 +172,12 @@ pub trait ChangeLog {
         &mut self,
         options: ReadOptions,
     ) -> Result<std::result::Result<(TableSnapshot, Bookmark), Warning>>;
-    /// Fails if a snapshot without the log would show what the log is set up to hide.
+    /// Checks a table that is copied by [`TableSnapshot::without_log`]. Fails if that copy would contain rows or
+    /// columns which the publication leaves out with a row filter or a column list (PostgreSQL).
     fn check_whole_copy(&mut self, _options: &ReadOptions) -> Result<()> {
         Ok(())
     }
-    /// Returns a problem of the way in which the log is read, once.
+    /// Takes the pending warning about how the log is read, such as that a slot is polled instead of streamed.
     fn take_warning(&mut self) -> Option<Warning> {
         None
     }
@@ -226,7 +237,7 @@ pub(crate) fn stored_position(checkpoint: &Checkpoint) -> Result<&LogPosition> {
     checkpoint.log.as_ref().ok_or_else(|| Error::invalid("the state has no position in the log"))
 }
 
-/// The reason why a table cannot be followed, or what following it needs.
+/// The result of checking a table. Its error says why this table cannot be followed; the log itself still works.
 pub(crate) type Verdict<T> = std::result::Result<T, Error>;
 
 pub(crate) fn no_key_error() -> Error {
@@ -277,7 +288,8 @@ impl TableSnapshot {
         Ok(Self::new(Reader::open(url, password, options.clone())?, [database, &options.table, lsn]))
     }
 
-    /// Has it give the rows themselves, with marks for the nulls of JSON. Its columns are then only those with a declared type.
+    /// Makes the snapshot return plain rows instead of change records. A JSON `null` in them has a mark that tells it
+    /// from SQL's NULL. `columns` then lists only the columns that have a declared type.
     pub fn use_plain_rows(&mut self) {
         self.has_plain_rows = true;
         self.columns = self.reader.source_columns().clone();

@@ -146,6 +146,8 @@ impl CursorReader {
         Ok(())
     }
 
+    /// Stores the table's current columns and key in the checkpoint. Starts its digest if the read begins at the first
+    /// row, and removes the digest if none is wanted.
     fn describe_table(&mut self, keeps_digest: bool) {
         let key = &self.reader.source_columns().key;
         self.checkpoint.columns = self.reader.columns().to_vec();

@@ -52,9 +52,11 @@ struct CursorGroup {
     resumed_value: Option<Vec<Scalar>>,
     /// The last row's cursor value, in the database's own encoding.
     last_value: Vec<u8>,
+    /// A reused buffer for the cursor value of the row that is being checked.
     next_value: Vec<u8>,
     /// The offset of the group's first line in the batch.
     start_offset: usize,
+    /// Whether the group began in the current batch, rather than in an earlier batch or run.
     started_in_batch: bool,
     /// Counts, by hash, of the group's already emitted rows that this run has not fetched yet.
     unmatched_rows: HashMap<u128, u32>,
@@ -304,6 +306,7 @@ impl CursorGroup {
             self.start_offset = line_start;
             self.unmatched_rows.clear();
 
+            // Only the first group of a run can continue the previous run's last group, and repeat its rows.
             let compare = |before: Vec<Scalar>| {
                 let is_equal = |(index, value): (usize, &Scalar)| Ok(row.scalar(index)?.may_equal(value));
                 before.iter().enumerate().map(is_equal).collect::<Result<Vec<_>>>()
@@ -332,8 +335,10 @@ impl CursorGroup {
 }
 
 /// Returns the number of leading cursor columns that rows can share, and whether the table has a unique key.
-/// Trailing cursor columns that belong to the key distinguish rows, so they do not count. But a time in a longer key does
-/// not, and neither does a cursor that is only a part of the key.
+///
+/// Trailing cursor columns that belong to the key tell rows apart, so they are not counted. There are two exceptions.
+/// If the cursor is only a part of the key, all its columns count. If it is the whole key, has several columns and
+/// starts with a time, that time counts: a later row may have the same time and a lower value in the other columns.
 pub(crate) fn cursor_group(cursor: &[String], key: &[String], starts_with_time: bool) -> (usize, bool) {
     if key.is_empty() {
         return (cursor.len(), false);

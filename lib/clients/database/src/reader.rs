@@ -290,8 +290,8 @@ pub fn collations(
     Ok(by_table)
 }
 
-/// Returns the start of a range of `options.table`: about `rows` rows, or all of it. Returns `None` if the table is not
-/// read in the order of that column.
+/// Returns the first part of `range` in `options.table`: about `rows` rows, or the whole range if it has no more.
+/// Returns `None` if the table is not read in the order of the range's column.
 ///
 /// # Errors
 /// See [`Reader::open`].
@@ -316,6 +316,7 @@ pub fn first_rows_of(
     }
 
     reader.next_batch(&mut batch)?;
+    // The batch has at most one row, whose only field is the key at which the part ends.
     let mut until = range.until.clone();
     _ = ndjson::for_each_field(batch.lines.trim_ascii_end(), |_, value| {
         until = KeyBound::from_json(crate::json::source_text(value));

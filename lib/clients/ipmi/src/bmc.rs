@@ -20,6 +20,8 @@ pub(crate) const NETFN_APP: u8 = 0x06;
 pub(crate) const NETFN_STORAGE: u8 = 0x0a;
 pub(crate) const NETFN_GROUP_EXTENSION: u8 = 0x2c;
 
+const SET_SESSION_PRIVILEGE_LEVEL: u8 = 0x3b;
+
 /// The initial and the maximum delay before retrying a busy BMC.
 const BUSY_BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
 /// The privilege level of a session. Reading needs only the lowest.
@@ -110,7 +112,7 @@ impl<'a> Bmc<'a> {
         let session = LanSession::open(address, options, last_cipher)?;
         let mut bmc = Self { options, interface: Interface::Lan(Box::new(session)) };
         if options.privilege > Privilege::User {
-            bmc.request(NETFN_APP, 0x3b, &[options.privilege as u8])?;
+            bmc.request(NETFN_APP, SET_SESSION_PRIVILEGE_LEVEL, &[options.privilege as u8])?;
         }
         Ok(bmc)
     }

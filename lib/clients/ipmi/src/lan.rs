@@ -15,6 +15,11 @@ use crate::transport::Transport;
 use crate::wire::{BMC_ADDRESS, MessageHeader, Packet, session_packet, sessionless_packet};
 use crate::{Error, Result};
 
+/// Commands of [`NETFN_APP`].
+const SEND_MESSAGE: u8 = 0x34;
+const GET_CHANNEL_AUTH_CAPABILITIES: u8 = 0x38;
+const CLOSE_SESSION: u8 = 0x3c;
+
 /// The number of attempts with the first cipher suite before falling back to the other one.
 const FIRST_CIPHER_TRIES: u32 = 2;
 /// How often, and after what delay, a busy BMC is asked to close the session.
@@ -86,7 +91,7 @@ impl<'a> LanSession<'a> {
     /// is reachable, even if the login then fails.
     fn check_capabilities(&mut self) -> Result<()> {
         let header =
-            MessageHeader { responder: BMC_ADDRESS, lun: 0, netfn: NETFN_APP, command: 0x38, sequence: 0 };
+            MessageHeader { responder: BMC_ADDRESS, lun: 0, netfn: NETFN_APP, command: GET_CHANNEL_AUTH_CAPABILITIES, sequence: 0 };
 
         // 0x8e requests the current channel, with the IPMI 2.0 extended data.
         let request = sessionless_packet(&header.encode(&[0x8e, self.options.privilege as u8]));
@@ -129,7 +134,7 @@ impl<'a> LanSession<'a> {
             responder: BMC_ADDRESS,
             lun: 0,
             netfn: NETFN_APP,
-            command: 0x34,
+            command: SEND_MESSAGE,
             sequence: self.request_sequence,
         };
         let message = if destination.is_bridged() {
@@ -185,7 +190,7 @@ impl Drop for LanSession<'_> {
         let session_id = session.bmc_id.to_le_bytes();
         self.transport.start_closing();
         for _ in 0..CLOSE_TRIES {
-            let response = self.exchange(Destination::BMC, NETFN_APP, 0x3c, &session_id);
+            let response = self.exchange(Destination::BMC, NETFN_APP, CLOSE_SESSION, &session_id);
             if !matches!(response, Ok((code::BUSY, _))) {
                 return;
             }

@@ -38,6 +38,8 @@ pub(crate) fn log_in(
     tries: u32,
 ) -> Result<Session> {
     let console_id = u32::from_le_bytes(random_bytes()) | 1;
+    // Each login request starts with a tag (1, 2, 3), which its response repeats. This one then proposes the
+    // algorithms for authentication, integrity and encryption, in eight bytes each.
     let mut request = vec![1, 0, 0, 0];
     request.extend(console_id.to_le_bytes());
     for (payload_type, algorithm) in (0..).zip(cipher.algorithms()) {
@@ -46,6 +48,7 @@ pub(crate) fn log_in(
 
     let open_response = login_request(transport, tries, OPEN_SESSION, &request, cipher)?;
     let bmc_id: [u8; 4] = read_field(&open_response, 8)?;
+    // The response names the three algorithms that the BMC has chosen.
     if [open_response.get(16), open_response.get(24), open_response.get(32)]
         != cipher.algorithms().each_ref().map(Some)
     {
@@ -95,6 +98,7 @@ fn authenticate(
     let bmc_nonce: [u8; 16] = read_field(&response, 8)?;
     let guid: [u8; 16] = read_field(&response, 24)?;
 
+    // RAKP 2 proves that the BMC knows the password, and RAKP 3 that this client does.
     let password_key = cipher.hmac_key(options.password.as_bytes());
     let signed_data =
         [&console_id_bytes[..], &bmc_id, &console_nonce, &bmc_nonce, &guid, &role_and_name].concat();
@@ -106,6 +110,7 @@ fn authenticate(
     let request = [&[3, 0, 0, 0], &bmc_id[..], proof.as_ref()].concat();
     let response = login_request(transport, options.max_tries, RAKP_3, &request, cipher)?;
 
+    // RAKP 4 proves that the BMC has derived the same session integrity key (SIK), from Kg or else the password.
     let kg = options.kg.as_ref().filter(|kg| kg.iter().any(|byte| *byte != 0)).map(|kg| cipher.hmac_key(kg));
     let sik = hmac::sign(
         kg.as_ref().unwrap_or(&password_key),

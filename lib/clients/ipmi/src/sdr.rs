@@ -74,11 +74,17 @@ const CHUNK_SIZES: [u8; 4] = [0xff, 32, 16, 8];
 /// The limit on reservations per read, since other clients can cancel them repeatedly.
 const MAX_RESERVATIONS: u32 = 20;
 const SDR_HEADER_BYTES: usize = 5;
+const GET_DEVICE_ID: u8 = 0x01;
+
+/// The types of the records that describe sensors. Only a full record has conversion factors.
+const FULL_RECORD: u8 = 1;
+const COMPACT_RECORD: u8 = 2;
+const EVENT_ONLY_RECORD: u8 = 3;
 
 /// Returns all sensors, from the cache if it is still valid, and the error that made the list incomplete, if
 /// any.
 pub(crate) fn load_sensors(bmc: &mut Bmc, cache: &mut SdrCache) -> Result<(Vec<Sensor>, Option<Error>)> {
-    let device_id = bmc.request(NETFN_APP, 0x01, &[])?;
+    let device_id = bmc.request(NETFN_APP, GET_DEVICE_ID, &[])?;
     let (commands, sdr_info) = match bmc.request(SDR_REPOSITORY.netfn, SDR_REPOSITORY.info, &[]) {
         Err(error) if error.completion_code == Some(code::INVALID_COMMAND) => {
             (DEVICE_SDRS, bmc.request(DEVICE_SDRS.netfn, DEVICE_SDRS.info, &[])?)
@@ -126,7 +132,7 @@ fn read_records(bmc: &mut Bmc, commands: &SdrCommands, records: &mut Vec<Vec<u8>
 
 /// Returns whether a record describes a sensor. Other types are device locators or OEM data.
 fn is_sensor(record: &[u8]) -> bool {
-    matches!(record.get(3), Some(1..=3))
+    matches!(record.get(3), Some(&(FULL_RECORD | COMPACT_RECORD | EVENT_ONLY_RECORD)))
 }
 
 struct RecordReader<'a> {
@@ -229,19 +235,20 @@ impl Sensor {
         let owner = byte_at(5)?;
         let channel_and_lun = byte_at(6)?;
         let number = byte_at(7)?;
-        let is_event_only = record_type == 3;
+        let is_event_only = record_type == EVENT_ONLY_RECORD;
         let (sensor_type, event_type) =
             if is_event_only { (byte_at(10)?, byte_at(11)?) } else { (byte_at(12)?, byte_at(13)?) };
 
         let (sharing_offset, name_offset) = match record_type {
-            1 => (None, 47),
-            2 => (Some(23), 31),
-            3 => (Some(12), 16),
+            FULL_RECORD => (None, 47),
+            COMPACT_RECORD => (Some(23), 31),
+            EVENT_ONLY_RECORD => (Some(12), 16),
             _ => return None,
         };
 
+        // The two high bits of the first unit byte are the format of a reading. 3 means that there is no analog one.
         let unit = if is_event_only { [0xc0, 0, 0] } else { [byte_at(20)?, byte_at(21)?, byte_at(22)?] };
-        let conversion = (record_type == 1 && unit[0] >> 6 != 3).then(|| {
+        let conversion = (record_type == FULL_RECORD && unit[0] >> 6 != 3).then(|| {
             let factors = record.get(24..)?.first_chunk()?;
             Some(Conversion::new(unit[0] >> 6, byte_at(23)?, *factors))
         });
@@ -254,6 +261,7 @@ impl Sensor {
             state_mask: if is_event_only { 0 } else { read_u16(18)? },
             conversion: conversion.flatten(),
             unit,
+            // Bits 2 and 3 of the capabilities say whether thresholds are readable (1), or also settable (2).
             has_thresholds: !is_event_only && event_type == 1 && matches!(byte_at(11)? >> 2 & 3, 1 | 2),
             // An odd owner ID is system software, which cannot be queried.
             is_readable: !is_event_only && owner & 1 == 0,

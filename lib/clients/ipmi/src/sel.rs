@@ -19,13 +19,17 @@ use crate::{Error, Result};
 #[serde(transparent)]
 pub struct SelCursor(String);
 
+/// Commands of [`NETFN_STORAGE`].
+const GET_SEL_INFO: u8 = 0x40;
+const GET_SEL_ENTRY: u8 = 0x43;
+
 /// The "next record ID" of the last entry. In a request, it selects the last entry.
 const LAST_RECORD_ID: [u8; 2] = [0xff; 2];
 const FIRST_RECORD_ID: [u8; 2] = [0; 2];
 
 /// Reads the SEL's usage. A full log silently drops new events.
 pub(crate) fn read_usage(bmc: &mut Bmc) -> Result<Vec<Metric>> {
-    let sel_info = match bmc.request(NETFN_STORAGE, 0x40, &[]) {
+    let sel_info = match bmc.request(NETFN_STORAGE, GET_SEL_INFO, &[]) {
         Ok(sel_info) => sel_info,
         Err(error) if error.reason.code == "unsupported" => return Ok(Vec::new()),
         Err(error) => return Err(error),
@@ -93,7 +97,8 @@ fn decode_cursor(cursor: &SelCursor) -> Option<[u8; 16]> {
 
 /// Returns the next record ID and the entry with this ID, or `None` if there is no such entry.
 fn get_entry(bmc: &mut Bmc, id: [u8; 2]) -> Result<Option<([u8; 2], [u8; 16])>> {
-    let response = match bmc.request(NETFN_STORAGE, 0x43, &[0, 0, id[0], id[1], 0, 0xff]) {
+    // No reservation, the record ID, the offset 0, and 0xff for the whole entry.
+    let response = match bmc.request(NETFN_STORAGE, GET_SEL_ENTRY, &[0, 0, id[0], id[1], 0, 0xff]) {
         Ok(response) => response,
         Err(error) if error.completion_code == Some(code::NOT_PRESENT) => return Ok(None),
         Err(error) => return Err(error),
@@ -113,17 +118,16 @@ pub(crate) fn to_hardware_event(entry: &SelEntry, sensors: &[Sensor]) -> Hardwar
     let Some(sensor) = sensors.iter().find(is_source) else { return record };
     record.part = Some(sensor.name.clone()).filter(|name| !name.is_empty()).or(record.part);
 
-    // The upper bits of the first data byte specify whether the reading and the threshold follow.
+    // In a threshold event (type 1), the upper bits of the first data byte say whether reading and threshold follow.
     if let (1, Some(conversion)) =
         (event.event_type, sensor.conversion.filter(|conversion| !conversion.is_non_linear()))
     {
         let unit = metric_unit(sensor);
-        let convert_reading =
-            |byte| conversion.convert(byte).map(|convert_reading| unit.convert(convert_reading));
-        if let Some(convert_reading) = convert_reading(data[1])
+        let convert_reading = |byte| conversion.convert(byte).map(|value| unit.convert(value));
+        if let Some(reading) = convert_reading(data[1])
             && data[0] >> 6 == 1
         {
-            record.message += &format!(", at {convert_reading} {}", unit.unit);
+            record.message += &format!(", at {reading} {}", unit.unit);
         }
 
         if let Some(limit) = convert_reading(data[2])

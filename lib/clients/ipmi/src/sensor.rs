@@ -12,6 +12,11 @@ use crate::sdr::Sensor;
 use crate::unit::{MetricUnit, metric_unit};
 use crate::{Error, Report, Result};
 
+/// Commands of [`NETFN_SENSOR`].
+const GET_SENSOR_READING_FACTORS: u8 = 0x23;
+const GET_SENSOR_THRESHOLDS: u8 = 0x27;
+const GET_SENSOR_READING: u8 = 0x2d;
+
 /// The validity flags of a Get Sensor Reading response.
 const SCANNING_ENABLED: u8 = 0x40;
 const READING_UNAVAILABLE: u8 = 0x20;
@@ -46,7 +51,7 @@ pub(crate) fn read_all(bmc: &mut Bmc, sensors: &[Sensor], report: &mut Report) -
     }
 
     for (sensor, index) in threshold_sensors {
-        match bmc.request_to(sensor.owner, NETFN_SENSOR, 0x27, &[sensor.number]) {
+        match bmc.request_to(sensor.owner, NETFN_SENSOR, GET_SENSOR_THRESHOLDS, &[sensor.number]) {
             Ok(response) => report.metrics[index].limits = parse_thresholds(sensor, &response),
             Err(error) if error.is_fatal => return Err(error),
             Err(error) if error.reason.code == "unsupported" => {}
@@ -58,7 +63,7 @@ pub(crate) fn read_all(bmc: &mut Bmc, sensors: &[Sensor], report: &mut Report) -
 
 /// Reads one sensor and returns its value, its component health, or both.
 fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
-    let response = match bmc.request_to(sensor.owner, NETFN_SENSOR, 0x2d, &[sensor.number]) {
+    let response = match bmc.request_to(sensor.owner, NETFN_SENSOR, GET_SENSOR_READING, &[sensor.number]) {
         Ok(response) => response,
         Err(error) if error.completion_code == Some(code::NOT_PRESENT) => {
             return Ok(vec![empty_metric(sensor, "absent")]);
@@ -82,11 +87,11 @@ fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
         return Ok(vec![empty_metric(sensor, "disabled")]);
     }
 
-    let states =
-        states.iter().take(2).rev().fold(0, |mask, &raw_reading| mask << 8 | u16::from(raw_reading)) & 0x7fff;
+    // Up to two bytes follow, the low one first, with a bit for each of 15 states.
+    let states = states.iter().take(2).rev().fold(0, |mask, &byte| mask << 8 | u16::from(byte)) & 0x7fff;
     let Some(mut conversion) = sensor.conversion else { return Ok(vec![health_metric(sensor, states)]) };
     if conversion.is_non_linear() {
-        let response = bmc.request_to(sensor.owner, NETFN_SENSOR, 0x23, &[sensor.number, *raw_reading])?;
+        let response = bmc.request_to(sensor.owner, NETFN_SENSOR, GET_SENSOR_READING_FACTORS, &[sensor.number, *raw_reading])?;
         let factor_bytes = response.get(1..).and_then(<[u8]>::first_chunk);
         conversion = conversion.with_factors(
             *factor_bytes.ok_or_else(|| Error::protocol("no conversion factors in its answer"))?,

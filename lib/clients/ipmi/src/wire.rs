@@ -105,10 +105,13 @@ impl<'a> Packet<'a> {
                     let end = body.len().checked_sub(auth_code_bytes)?;
                     // The signed part must include the header, the payload, the pad length and the
                     // next-header byte.
-                    if end >= 12 + payload.len() + 2 { Some(body.split_at(end)) } else { None }
+                    if end < 12 + payload.len() + 2 {
+                        return None;
+                    }
+                    Some(body.split_at(end))
                 };
 
-                (payload_type & PAYLOAD_AUTHENTICATED == 0 || signed_parts.is_some()).then_some(Self {
+                Some(Self {
                     payload_type: payload_type & 0x3f,
                     is_encrypted: payload_type & PAYLOAD_ENCRYPTED != 0,
                     session_id: u32::from_le_bytes([s0, s1, s2, s3]),

@@ -343,8 +343,8 @@ impl Cluster {
         listed_group.ok_or_else(|| Error::NoSuchGroup(name.to_owned()))
     }
 
-    /// Waits for the first response, which has the cluster's ID. A stop request shortens this wait, but not that of a
-    /// single call.
+    /// Waits until a broker has responded, which a known cluster ID shows. A stop request shortens this wait, whereas
+    /// the librdkafka call that follows would block for its whole timeout.
     fn wait_for_broker(&self) -> Result<()> {
         if self.client.client().fetch_cluster_id(Duration::ZERO).is_none() {
             fetch_metadata(&self.client, None, &self.connection)?;
@@ -424,8 +424,9 @@ pub(crate) fn with_retries<T>(
     let mut attempt_timeout = Duration::from_millis(500);
     loop {
         let time_left = connection.request_timeout().saturating_sub(started_at.elapsed());
-        match request(if time_left < 2 * attempt_timeout { time_left } else { attempt_timeout }) {
-            Err(error @ (Error::Network(_) | Error::Timeout)) if time_left >= 2 * attempt_timeout => {
+        let is_last_attempt = time_left < 2 * attempt_timeout;
+        match request(if is_last_attempt { time_left } else { attempt_timeout }) {
+            Err(error @ (Error::Network(_) | Error::Timeout)) if !is_last_attempt => {
                 connection.report_delay(started_at.elapsed(), || error);
                 attempt_timeout = (2 * attempt_timeout).min(Duration::from_secs(2));
             }

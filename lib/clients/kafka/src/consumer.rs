@@ -365,7 +365,7 @@ pub(crate) fn commit_list(offsets: &BTreeMap<TopicPartition, CommittedOffset>) -
 /// Extracts the topic name `V` from `Subscribed topic not available: V: Broker: Unknown topic or partition`.
 fn topic_from_error(text: &str) -> String {
     let name_and_cause = text.split_once("not available: ").and_then(|(_, rest)| rest.split_once(": "));
-    name_and_cause.map_or_else(|| text.to_owned(), |(name_and_cause, _)| name_and_cause.to_owned())
+    name_and_cause.map_or_else(|| text.to_owned(), |(name, _)| name.to_owned())
 }
 
 #[cfg(test)]

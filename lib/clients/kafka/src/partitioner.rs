@@ -209,7 +209,7 @@ impl Connection {
             match consumer.poll(Duration::from_millis(50))? {
                 Event::Message(message) => {
                     let Some(end) = unread.get(&message.partition()) else { continue };
-                    // Each partition has bare marks, whatever the partitioner.
+                    // A message that carries only marks is written to every partition, so it reveals no partitioner.
                     if !Marks::is_bare(message.key(), message.value()) {
                         detector.observe(message.key(), message.partition());
                     }

@@ -23,6 +23,10 @@ use crate::{CommittedOffset, Connection, Error, GroupMetadata, Partitioner, Resu
 ///
 /// Messages accepted by [`Producer::send`] are delivered once [`Producer::flush`] has returned. A failed
 /// delivery makes the next call fail.
+///
+/// A transactional producer calls [`Producer::init_transactions`] once. Each transaction is then
+/// [`Producer::begin`], the messages, optionally [`Producer::send_offsets`], and [`Producer::commit`] or
+/// [`Producer::abort`].
 pub struct Producer {
     topic_handles: RefCell<BTreeMap<String, TopicHandle>>,
     queue: Queue,
@@ -249,6 +253,7 @@ impl Producer {
         let Some(handle) = handles.get(message.topic) else { return Ok(()) };
         let mut last_progress_at = None;
         loop {
+            // For librdkafka, partition -1 lets the partitioner choose, and time 0 means now.
             let partition = message.partition.unwrap_or(-1);
             let time_ms = message.time_ms.unwrap_or(0);
             let headers = message.headers.iter().copied();
@@ -328,6 +333,7 @@ impl Producer {
         match self.queue.poll(timeout) {
             Some(QueueEvent::Delivered(reports)) => {
                 if self.record_deliveries(&reports) {
+                    // This stores the cause in `delivery_error`, which is returned below.
                     self.await_root_cause(Code::PurgeQueue);
                 }
                 has_reports = true;

@@ -38,6 +38,7 @@ impl Cron {
         let months = parse_field(month, "month", 1..=12, &MONTHS)?;
         let day = day.to_ascii_uppercase();
         let weekday = weekday.to_ascii_uppercase();
+        // `L` means the last one, `FRI#2` the second Friday, and `15W` the working day nearest to the 15th.
         if day == "?" && weekday != "L" {
             let nth =
                 weekday.split_once('#').filter(|(_, week)| matches!(*week, "1" | "2" | "3" | "4" | "5"));

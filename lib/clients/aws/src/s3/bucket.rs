@@ -190,6 +190,7 @@ impl Bucket {
 
         let response = self.send(&request)?;
         match response.status {
+            // Precondition Failed: `If-None-Match` has found an object.
             412 => Ok(CreateOutcome::AlreadyExists),
             // The response to an earlier attempt was lost. The object exists, written by this or another
             // writer.
@@ -412,6 +413,7 @@ impl Bucket {
 
     /// Makes an attempt with the current credentials, and retries it after transient errors.
     fn with_retries<T>(&self, mut attempt: impl FnMut(&Credentials) -> Result<T>) -> Result<T> {
+        // The response to a HEAD request has no body, and so no code. It may be a rejection too.
         let is_rejection = |error: &Error| {
             error.code().is_some_and(|code| code.is_empty() || crate::is_stale_credentials_code(code))
         };

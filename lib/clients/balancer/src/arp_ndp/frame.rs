@@ -26,6 +26,7 @@ const OPTION_TARGET_LINK_ADDRESS: u8 = 2;
 /// table.
 pub fn arp_probe(source_mac: Mac, target: Ipv4Addr) -> Vec<u8> {
     let mut frame = ethernet_header(Mac([0xff; 6]), source_mac, ETHERTYPE_ARP);
+    // Ethernet, IPv4, the lengths of their addresses, and the operation: a request.
     frame.extend([0, 1, 0x08, 0x00, 6, 4, 0, 1]);
     frame.extend(source_mac.0);
     frame.extend([0; 4]);
@@ -45,6 +46,7 @@ pub fn ndp_solicit(source_mac: Mac, source: Ipv6Addr, target: Ipv6Addr) -> Vec<u
     let mut message = vec![NEIGHBOR_SOLICITATION, 0, 0, 0, 0, 0, 0, 0];
     message.extend(target.octets());
     if !source.is_unspecified() {
+        // The option with the source's link-layer address, whose length is one unit of eight bytes.
         message.extend([1, 1]);
         message.extend(source_mac.0);
     }
@@ -80,6 +82,7 @@ pub fn parse_claim(frame: &[u8]) -> Option<(IpAddr, Mac)> {
 }
 
 fn parse_arp_claim(packet: &[u8]) -> Option<(Ipv4Addr, Mac)> {
+    // Accepts a request (1) or a reply (2) for IPv4 over Ethernet.
     let [0, 1, 8, 0, 6, 4, 0, 1 | 2] = read_array(packet, 0)? else { return None };
     let sender = Ipv4Addr::from(read_array::<4>(packet, 14)?);
     let _target_fields: [u8; 10] = read_array(packet, 18)?;

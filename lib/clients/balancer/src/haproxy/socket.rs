@@ -142,7 +142,8 @@ impl Socket {
         validate_name(server)?;
         let set =
             |name: &str| self.execute_silent(&format!("set server {backend}/{name} state {state}"), deadline);
-        // The backup comes first: callers read the server's state, so they repeat an interrupted change.
+        // A worker may have a backup server (see `returning`); haproxy rejects the command if it has none. The backup
+        // is set first. Callers read only the main server's state, so they then repeat a change that was interrupted.
         match crate::haproxy::returning::backup_name(backend, server).map(|name| set(&name)) {
             None | Some(Ok(()) | Err(Error::Rejected(_))) => set(server),
             Some(error) => error,

@@ -69,6 +69,7 @@ pub fn explain_text(text: &str) -> Option<Explanation> {
     }
 
     let (problem, message) = if let Some((_, reason)) = text.split_once("invalid peer certificate: ") {
+        // Inside this wrapper, text with spaces is an `Explanation`. A single word is an identifier of webpki.
         let explained = reason.strip_circumfix("Other(OtherError(", "))");
         let explained = explained.filter(|reason| reason.contains(' ')).map(str::to_owned);
         (
@@ -77,7 +78,9 @@ pub fn explain_text(text: &str) -> Option<Explanation> {
         )
     } else {
         let starts = ["peer is incompatible", "received corrupt message"].map(|start| text.find(start));
-        (Problem::Other, format!("TLS failed: {}", words(&text[starts.into_iter().flatten().next()?..])))
+        // Without either phrase, the text is not that of a TLS error.
+        let start = starts.into_iter().flatten().next()?;
+        (Problem::Other, format!("TLS failed: {}", words(&text[start..])))
     };
     Some(Explanation { problem, message, hint: None })
 }

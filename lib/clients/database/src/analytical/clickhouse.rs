@@ -23,7 +23,8 @@ use crate::{Error, Result, WaitPolicy, hosts};
 const QUERY_TIMEOUT: Duration = Duration::from_hours(7 * 24);
 const STALL_TIMEOUT: Duration = Duration::from_hours(1);
 const MAX_MESSAGE_BYTES: u64 = 2000;
-/// The first and the last field of each row. A server that fails after its status 200 appends the message to the rows.
+/// The value that each query selects as its first and last field. A server that fails after it has sent status 200
+/// appends its message to the rows, and the missing marks tell that text from a row.
 const MARK: &str = "1";
 /// The settings by which a user's profile can cut or change a reply without an error, with their harmless values.
 const REQUIRED_SETTINGS: [(&str, &str); 12] = [
@@ -70,6 +71,7 @@ fn server_error(text: &str) -> Error {
     let message = message.split(", e.what()").next().unwrap_or_default().lines().next().unwrap_or_default();
 
     match code {
+        // An unknown user, a wrong password, a forbidden address, or denied access.
         Some(192..=195 | 291 | 497 | 516) => Error::invalid(message).with_code("auth"),
         Some(60) => Error::invalid(message).with_code("no_such_table"),
         // Timeouts, quotas, too many queries, the network, memory, a cancelled query, or a proxy's page.
@@ -123,16 +125,16 @@ impl Session {
         let conditions = REQUIRED_SETTINGS
             .map(|(name, value)| format!("name = '{name}' AND value != {}", quote(value, '\'')));
 
-        // One row, which no limit cuts.
+        // The names are joined into one row, so that a `limit` in the profile cannot cut the result.
         let names = "arrayStringConcat(groupArray(name), ' ')";
-        // Inside a query, the limit has the value 0.
+        // Inside a query, `limit` always shows the value 0, so only `changed` reveals that the profile sets it.
         let rest =
             format!("FROM system.settings WHERE name = 'limit' AND changed OR {}", conditions.join(" OR "));
         let rows = super::Session::query(self, &[names], &rest)?;
 
         let mut harmful = Vec::new();
         for (name, value) in REQUIRED_SETTINGS {
-            // Only an offset removes that row.
+            // If the row is missing, the profile has an `offset` and its other settings are unknown: undo them all.
             if rows.first().is_none_or(|row| row[0].split(' ').any(|found| found == name)) {
                 harmful.push(format!("{name} = {}", quote(value, '\'')));
             }
@@ -163,7 +165,7 @@ impl Session {
             return Ok(MERGING_ENGINES.iter().any(|part| engine.contains(part)));
         }
 
-        // Only the tables behind it know.
+        // The engines of the tables behind this one decide, so try whether the server accepts FINAL.
         let probe = format!("FROM {} FINAL LIMIT 1", super::Session::quote_table(self, table));
         match super::Session::query(self, &["1"], &probe) {
             Ok(_) => Ok(true),

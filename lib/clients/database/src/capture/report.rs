@@ -78,7 +78,8 @@ impl Followed {
         report.has_new_bookmark || !report.findings.is_empty() || self.stale.is_some()
     }
 
-    /// Returns whether the table has a report, and records since the last call or other news.
+    /// Returns whether a read must return to the caller: the table has a report, and either got records since the last
+    /// call or [has news](Self::has_news). Remembers the size of the records for the next call.
     pub(crate) fn needs_pause(&mut self) -> bool {
         let written_bytes = self.written_bytes();
         let Some(report) = &mut self.report else { return false };
@@ -102,7 +103,7 @@ impl Followed {
         }
     }
 
-    /// Reports the gaps that have arisen since the snapshot, which has reported the minor ones.
+    /// Adds findings for the current gaps. Minor ones are left out, because the snapshot has warned of them.
     pub(crate) fn add_gaps(&mut self, gaps: Vec<Gap>) {
         for Gap { severity, warning } in gaps {
             match severity {
@@ -113,7 +114,7 @@ impl Followed {
         }
     }
 
-    /// Explains the record `t` of a partition, whose rows the log does not list.
+    /// Adds a notice that explains the truncate record (op `t`) of a partition, whose rows the log does not list.
     pub(crate) fn note_emptied_partition(&mut self, table: &str, partition: &str) {
         let message = format!(
             "{partition}, a partition of {table}, was truncated or detached: one record `t` with its name stands for all its rows"

@@ -61,6 +61,7 @@ pub(super) fn find_limit(
     stored: Option<HeldRows>,
 ) -> Result<(Limit, Option<HeldRows>)> {
     let cursor_of = |position: &[Scalar]| position.iter().take(options.cursor.len()).cloned().collect();
+    // The limit while all new rows are held back: the position that earlier reads have reached.
     let passed = options.after.as_deref().map_or(Limit::NoRows, |position| Limit::UpTo(cursor_of(position)));
     let Some(newest) = find_newest_row(watch, options)? else { return Ok((passed, None)) };
     let newest: Vec<_> = cursor_of(&newest);
@@ -94,7 +95,9 @@ pub(super) fn find_limit(
         return Ok((passed, Some(current)));
     }
 
-    // The stored value stays until its transactions have ended. Otherwise overlapping ones would hold it for ever.
+    // An earlier read has noted a value and the transactions that were open then. That value is kept until they have
+    // ended, and then becomes the limit. If each read waited for the newest value instead, overlapping transactions
+    // could hold the cursor back for ever.
     stored.transactions = still_open(&stored.transactions, &open);
     if stored.transactions.is_empty() {
         Ok((Limit::UpTo(Scalar::from_stored(&stored.until)?), Some(current)))
@@ -105,7 +108,7 @@ pub(super) fn find_limit(
 
 /// Returns the position of the last row, if that follows the position of `options`.
 fn find_newest_row(watch: &mut dyn TransactionWatch, options: &ReadOptions) -> Result<Option<Vec<Scalar>>> {
-    // A batch with room to spare also ends the reader's transaction.
+    // The query has one row. With room for two, the batch reaches the end of the result, which ends the transaction.
     let options = ReadOptions {
         columns: options.cursor.clone(),
         only_last_row: true,

@@ -187,7 +187,10 @@ impl Clause<'_> {
                 keeps_type: true,
             });
         } else if self.starts_with(&["CHANGE"]) || self.starts_with(&["MODIFY"]) {
-            let has_new_name = !self.eat(&["MODIFY"]) && self.eat(&["CHANGE"]);
+            let has_new_name = self.eat(&["CHANGE"]);
+            if !has_new_name {
+                self.eat(&["MODIFY"]);
+            }
             self.eat(&["COLUMN"]);
             self.eat(&["IF", "EXISTS"]);
             let old_name = self.name()?;

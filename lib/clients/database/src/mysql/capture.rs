@@ -40,7 +40,7 @@ pub(crate) struct Binlog {
     router: Router,
     server: Server,
     options: LogOptions,
-    /// The position at which the reader has caught up.
+    /// The end of the log that the current reads aim for; `None` if they only take what has arrived.
     end: Option<BinlogPosition>,
     received_at: Instant,
 }
@@ -132,8 +132,10 @@ impl Binlog {
         }))
     }
 
-    /// Starts a snapshot's transaction, and returns what it includes. That must be all that was read: a transaction is
-    /// in the binlog a moment before it is visible.
+    /// Starts a snapshot's transaction on `reader`, and returns which part of the binlog the snapshot includes.
+    ///
+    /// Fails unless it includes all transactions that were already read. It may lack one, because a transaction is
+    /// in the binlog a moment before queries see it.
     fn start_transaction(
         &mut self,
         [schema, table]: [&str; 2],
@@ -162,12 +164,8 @@ impl Binlog {
     /// Forgets the bounds of the snapshots that the log has passed. They mean nothing on another server.
     fn forget_snapshots(&self, tables: &mut Tables) {
         for snapshot in tables.values_mut().map(|table| &mut table.bookmark.snapshot) {
-            if snapshot
-                .saw_until
-                .as_deref()
-                .and_then(BinlogPosition::parse)
-                .is_some_and(|end| self.log.position.has_reached(&end))
-            {
+            let end = snapshot.saw_until.as_deref().and_then(BinlogPosition::parse);
+            if end.is_some_and(|end| self.log.position.has_reached(&end)) {
                 snapshot.saw = None;
                 snapshot.saw_until = None;
             }
@@ -177,7 +175,7 @@ impl Binlog {
 
 impl ChangeLog for Binlog {
     fn check_access(&mut self) -> Result<()> {
-        // The ID 0 displaces no replica.
+        // A stream with the server ID 0 does not disconnect a running reader, as one with the reader's own ID would.
         let end = self.log.end()?;
         let mut stream = resume::open_binlog(&self.log.connection, 0, &end, None).map_err(with_grant)?;
         self.log
@@ -334,23 +332,24 @@ impl ChangeLog for Binlog {
         let was_partial = self.log.is_in_transaction();
         let mut bytes = 0;
         let progress = loop {
-            let is_between = self.log.is_resumable();
+            let is_between_transactions = self.log.is_resumable();
             let is_at_end =
-                is_between && self.end.as_ref().is_none_or(|end| self.log.position.has_reached(end));
-            if has_reports && is_between {
+                is_between_transactions && self.end.as_ref().is_none_or(|end| self.log.position.has_reached(end));
+            if has_reports && is_between_transactions {
                 if tables.values_mut().any(Followed::needs_pause) {
                     return Ok(Progress::Committed);
                 }
-                // Each pause restarts the time limit, so under load nothing else would end the read.
+                // Each return above restarts `MAX_READ_TIME`. On a busy server, events would keep arriving and the
+                // checks below would never report that the end is reached.
                 if is_at_end && self.end.is_some() {
                     break Progress::CaughtUp;
                 }
             }
 
-            if bytes >= MAX_BATCH_BYTES
-                || is_between && (was_partial || started_at.elapsed() >= MAX_READ_TIME)
-            {
-                break match is_between {
+            // A transaction that the last read left unfinished is handed over as soon as it is complete.
+            let should_pause = is_between_transactions && (was_partial || started_at.elapsed() >= MAX_READ_TIME);
+            if bytes >= MAX_BATCH_BYTES || should_pause {
+                break match is_between_transactions {
                     true if is_at_end && self.end.is_some() => Progress::CaughtUp,
                     true => Progress::Behind,
                     false => Progress::Partial,
@@ -360,13 +359,18 @@ impl ChangeLog for Binlog {
             // At the end, this only takes what has arrived.
             let timeout = if is_at_end { Duration::ZERO } else { EVENT_TIMEOUT };
             match self.log.next(timeout, &mut |log, entry| self.router.route(entry, tables, log))? {
-                Some(size) => (bytes, self.received_at) = (bytes + size, Instant::now()),
+                Some(size) => {
+                    bytes += size;
+                    self.received_at = Instant::now();
+                }
                 None if is_at_end && self.received_at.elapsed() < EVENT_TIMEOUT => break Progress::CaughtUp,
                 None => return Err(silence_error()),
             }
         };
 
-        self.end.take_if(|_| progress == Progress::CaughtUp);
+        if progress == Progress::CaughtUp {
+            self.end = None;
+        }
         self.forget_snapshots(tables);
         if progress == Progress::CaughtUp {
             for (name, tracker) in &mut self.router.trackers {

@@ -48,11 +48,15 @@ pub(super) fn rebuild_event(event: &Event, event_type: u8, parts: &[&[u8]]) -> R
     Event::read(event.fde(), &event_bytes[..])
 }
 
-/// For a compressed event type, returns the uncompressed type and the offset of the compressed data.
+/// For a compressed event type, returns the uncompressed type and the offset of the compressed data. That offset is
+/// `None` if the event is cut off or malformed.
 fn locate_compressed_data(event_type: u8, data: &[u8]) -> Option<(u8, Option<usize>)> {
     Some(match event_type {
+        // A query event.
         165 => (2, statement_offset(data)),
+        // The events that write, update and delete rows, in version 1. The table ID and the flags take 8 bytes.
         166..=168 => (event_type - 166 + 23, rows_offset(data, 8, event_type == 167)),
+        // The same three in version 2, which has extra data after the flags.
         169..=171 => {
             let extra_data_bytes = data.get(8..10).map(|extra_data_bytes| {
                 usize::from(u16::from_le_bytes([extra_data_bytes[0], extra_data_bytes[1]]))

@@ -87,7 +87,9 @@ impl Definition {
             let (entry, placement) = match edit {
                 ColumnEdit::Add { name, placement, if_not_exists } => {
                     match (self.index_of(name), altered.index_of(name), if_not_exists) {
+                        // The column exists before and after the drops and renames, so IF NOT EXISTS skips it.
                         (Some(_), Some(_), true) => continue,
+                        // The name is taken, or it is unclear whether IF NOT EXISTS saw the column that is gone now.
                         (_, Some(_), _) | (Some(_), None, true) => return None,
                         _ => ((name.clone(), None), placement),
                     }

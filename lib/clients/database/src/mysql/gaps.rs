@@ -124,11 +124,12 @@ fn filter_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result
     let lists_schema = |list: &str| list.split(',').any(|name| name.eq_ignore_ascii_case(schema));
     let do_db = column_text(2);
     let ignore_db = column_text(3);
-    let setting = match () {
-        () if !do_db.is_empty() => format!("binlog-do-db={do_db}"),
-        () if !ignore_db.is_empty() => format!("binlog-ignore-db={ignore_db}"),
-        () => return Ok(Vec::new()),
-    };
+    if do_db.is_empty() && ignore_db.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let setting =
+        if do_db.is_empty() { format!("binlog-ignore-db={ignore_db}") } else { format!("binlog-do-db={do_db}") };
 
     if !do_db.is_empty() && !lists_schema(&do_db) || lists_schema(&ignore_db) {
         let message = format!("the server excludes the database {schema} from its log ({setting})");
@@ -165,12 +166,14 @@ pub(super) fn replica_gap(connection: &mut Connection) -> Result<Option<Gap>> {
     }
 
     let message = "the server is a replica, and its log does not have the replicated changes";
+    // The statement differs between servers, and needs a privilege. The first one that works decides.
     for sql in ["SHOW ALL SLAVES STATUS", "SHOW REPLICA STATUS", "SHOW SLAVE STATUS"] {
         if let Ok(rows) = connection.query_rows(sql) {
             return Ok(if rows.is_empty() { None } else { Some(Gap::fatal(message, hint)) });
         }
     }
 
+    // Without that privilege, the status variables still show a running replica.
     let replica_status_rows = connection
         .query_rows("SHOW GLOBAL STATUS WHERE variable_name IN ('Slaves_running','Slave_running')")?;
     if replica_status_rows

@@ -57,6 +57,7 @@ impl MariadbGtidEvent {
         let (sequence, data) = data.split_first_chunk()?;
         let (domain, data) = data.split_first_chunk()?;
         let (flags, data) = data.split_first()?;
+        // A second byte of flags follows the optional commit ID. An XA transaction has its XID there instead.
         let extra_flags =
             data.get(if flags & HAS_COMMIT_ID == 0 { 0 } else { 8 }).filter(|_| flags & XA == 0);
 

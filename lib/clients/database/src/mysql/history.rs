@@ -70,6 +70,7 @@ impl History {
     }
 
     pub(super) fn apply(&mut self, alteration: &Alteration) {
+        // An earlier drop no longer counts once a table of this name has been seen again.
         self.was_dropped = self.is_absent();
         self.definition = self.definition.take().and_then(|definition| definition.altered(alteration));
         self.has_looked_ahead = false;
@@ -96,7 +97,8 @@ impl History {
         Ok(())
     }
 
-    /// One scan serves all statements up to its end, so that many migrations take linear time.
+    /// Returns the catalog together with the statements that the binlog has after the stream's position. The last scan
+    /// is reused until the stream reaches its end, so that many migrations take linear time. The caller puts it back.
     fn take_lookahead(&mut self, context: &mut Context) -> Result<Lookahead> {
         match self.lookahead.take() {
             Some(lookahead) if !context.position.has_reached(&lookahead.end) => Ok(lookahead),

@@ -76,7 +76,7 @@ pub(super) enum Entry<'a> {
     Rollback(Option<String>),
     /// The transaction's outcome is logged only later.
     XaPrepare,
-    /// A restarted server gives the same IDs to other tables.
+    /// A binlog file starts. Known table IDs are void, because a restarted server gives them to other tables.
     NewFile,
     /// The server reports that changes are missing from its log.
     Incident,
@@ -204,7 +204,8 @@ impl BinlogReader {
     pub(super) fn log_position(&self) -> LogPosition {
         LogPosition {
             at: Some(self.position.to_text()),
-            // An earlier release refuses this file identity, instead of resuming from `at`.
+            // While seeking, `at` is no place to resume from. A release that does not know GTIDs would use it anyway,
+            // so it gets a file identity that matches no file.
             file: if self.is_seeking() { Some("by GTID".into()) } else { self.file_identity.clone() },
             server: if self.is_seeking() { None } else { Some(self.server_info.identity.clone()) },
             transactions: self.gtids.as_ref().map(GtidSet::to_string),
@@ -323,8 +324,9 @@ impl BinlogReader {
         }
 
         if !self.is_in_transaction() {
-            if let Some(((gtid, _), gtids)) =
-                std::mem::take(&mut self.transaction).gtid.zip(self.gtids.as_mut())
+            let ended = std::mem::take(&mut self.transaction);
+            if let Some((gtid, _)) = ended.gtid
+                && let Some(gtids) = &mut self.gtids
             {
                 gtids.insert(gtid);
             }
@@ -341,7 +343,9 @@ impl BinlogReader {
         handle(self, Entry::Begin)
     }
 
+    /// Handles the format description event that starts a file. Fails if the file is not that of the stored position.
     fn start_file(&mut self, identity: String, handle: Handler) -> Result<()> {
+        // No transaction spans two files. Beginning an empty one rolls back what a crash has left open.
         self.begin(None, handle)?;
         self.transaction.is_open = false;
         self.has_format_description = true;

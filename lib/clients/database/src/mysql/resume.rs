@@ -69,7 +69,8 @@ impl ServerInfo {
         };
         let gtids = self.parse_gtids(stored.transactions.as_deref());
 
-        // Earlier releases stored neither. GTIDs without a server are from a stream that had not caught up yet.
+        // A position without a server and without GTIDs is from an earlier release, and counts as this server's. One
+        // with only GTIDs was stored while a stream was still seeking, so its file and offset are not usable.
         let is_same_server =
             stored.server.as_ref().map_or(stored.transactions.is_none(), |id| *id == self.identity);
         if !is_same_server {

@@ -354,7 +354,8 @@ impl RowSource for Reader {
         Ok(None)
     }
 
-    /// Listing the locks needs the privilege PROCESS. But a query of the table waits behind a waiting migration.
+    /// Listing the locks would need the privilege PROCESS. Instead, a second connection queries the table: that query
+    /// times out if a migration is queued for the table's lock.
     fn is_blocking(&mut self) -> Result<bool> {
         let mut watcher = self.watcher.take().map_or_else(|| Connection::open_like(&self.connection), Ok)?;
         // `MySQL` raises this to one second.
@@ -593,11 +594,10 @@ pub(super) fn find_columns(connection: &mut Connection, schema: &str, table: &st
     if columns.iter().any(may_be_json) {
         // For a view, or without the privilege for SHOW CREATE TABLE, the columns remain text.
         let ddl = gaps::show_create_table(connection, schema, table).unwrap_or_default();
-        for parse_column in columns
-            .iter_mut()
-            .filter(|parse_column| may_be_json(parse_column) && has_json_check(&ddl, &parse_column.name))
-        {
-            parse_column.value_type = ValueType::Json;
+        for column in &mut columns {
+            if may_be_json(column) && has_json_check(&ddl, &column.name) {
+                column.value_type = ValueType::Json;
+            }
         }
     }
 

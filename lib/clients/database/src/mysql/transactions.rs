@@ -42,6 +42,7 @@ pub(crate) fn watch_transactions(
 /// Describes why the open transactions cannot be seen, or do not tell which rows may follow.
 fn find_hidden_order(connection: &mut Connection, server: &Server, table: &str) -> Result<Option<String>> {
     let (schema, name) = table::resolve_name(connection, server, table)?;
+    // This fails if the table does not exist.
     table::query_columns(connection, &schema, &name)?;
 
     // This needs the same privilege as the list of transactions, and does not keep that from being renewed.
@@ -82,7 +83,8 @@ fn unexpected_response() -> Error {
 }
 
 impl Watch {
-    /// Only `MariaDB` gives a statement an ID, so its text stands for it.
+    /// Lists the running statements that may write. Only `MariaDB` gives a statement an ID, so the checksum of its
+    /// text serves as one.
     fn list_statements(&mut self) -> Result<Vec<OpenTransaction>> {
         let sql = "SELECT id, crc32(info), user FROM information_schema.processlist
             WHERE id <> connection_id() AND info IS NOT NULL
@@ -104,7 +106,8 @@ impl Watch {
         Ok(statements)
     }
 
-    /// Returns `None` if the server has answered from its cache. A new list shows this very query.
+    /// Lists the open transactions, or returns `None` if the server has answered from its cache. The query runs in a
+    /// transaction and has the random `token` in its text, so only a fresh list contains that token.
     fn list_transactions(&mut self, token: u64) -> Result<Option<Vec<OpenTransaction>>> {
         let sql = format!(
             "SELECT locate('token {token}', trx_query) > 0, trx_mysql_thread_id, trx_started, trx_id
@@ -134,7 +137,7 @@ impl Watch {
                     id: id.clone(),
                     description: format!("the prepared XA transaction {id}"),
                 },
-                // The ID changes with the first write.
+                // The start time identifies the transaction, because `trx_id` changes with its first write.
                 session => OpenTransaction {
                     stage: TransactionStage::Open,
                     session,

@@ -298,6 +298,7 @@ pub(crate) fn write_binlog_value(
         }
         (ValueType::Double, Value::Double(value)) => json::write_float(*value, out),
         (ValueType::Bit, Value::Bytes(bytes)) => write_bits(bytes, out),
+        // The binlog stores a year as its distance from 1900, so the driver returns the zero year as 1900.
         (ValueType::Year, Value::Bytes(text)) if text == b"1900" => out.push(b'0'),
         (ValueType::Decimal | ValueType::Year, Value::Bytes(text)) => write_number(text, out),
         (ValueType::Text(Charset::Utf8), Value::Bytes(text)) => json::write_text_or_bytes(text, out),
@@ -307,6 +308,7 @@ pub(crate) fn write_binlog_value(
             json::write_string(decoded_text.as_bytes(), out);
         }
         (ValueType::Bytes(length), Value::Bytes(bytes)) => {
+            // The binlog omits the zero bytes that pad a value of fixed length.
             let mut bytes = bytes.clone();
             bytes.resize(length.unwrap_or(bytes.len()).max(bytes.len()), 0);
             json::write_base64(&bytes, out);

@@ -68,7 +68,8 @@ impl SlotLog {
     }
 
     fn check_rights(&self, server: &Server) -> Result<()> {
-        // Hosted services grant this right in their own ways. The server checks it before the name, which no slot can have.
+        // Hosted services grant the right to use slots in their own ways, so it is tried out. No slot can be named `-`,
+        // and the server checks the right before the name: the call changes nothing, and its error tells which failed.
         let probe = self.log.catalog.query_text("SELECT pg_replication_slot_advance('-', '0/1')");
         if probe.is_err_and(|error| error.code == Some("auth")) {
             let hint = format!("ALTER ROLE {} REPLICATION", quote_identifier(&server.user));

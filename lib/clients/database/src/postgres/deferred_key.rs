@@ -79,6 +79,7 @@ pub(super) fn reorder(changes: Vec<Change>) -> Vec<Change> {
         }
     }
 
+    // Deletes, then updates, then inserts (`c`). The sort is stable.
     ordered.sort_by_key(|change| b"duc".iter().position(|op| *op == change.op()));
     ordered
 }

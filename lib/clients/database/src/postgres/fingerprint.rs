@@ -11,6 +11,9 @@ use crate::postgres::connection::Connection;
 const PARTITION: &str = "the partition with OID ";
 const REWRITTEN: &str = "a migration has rewritten its rows";
 
+/// Returns rows of a table's OID, the name of a field of its [`Fingerprint`], and an entry for that field. The
+/// parameters are the publication, the OIDs separated by commas, and [`PARTITION`].
+///
 /// Reads only the catalog's tables, so that it waits for no lock and shows the transaction's snapshot. A partition was
 /// attached, rather than created, if its row type is from another transaction. A relation that no publication names can
 /// be made unlogged for a while, which replaces its files as VACUUM FULL does.

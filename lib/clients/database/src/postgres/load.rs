@@ -164,8 +164,8 @@ impl Session {
     pub fn query(&self, sql: &str) -> Result<Vec<Vec<Option<String>>>> {
         let messages = self.0.query_text(sql)?;
         let to_text_row = |message: &SimpleQueryMessage| match message {
-            SimpleQueryMessage::Row(to_text_row) => {
-                Some((0..to_text_row.len()).map(|index| to_text_row.get(index).map(str::to_owned)).collect())
+            SimpleQueryMessage::Row(row) => {
+                Some((0..row.len()).map(|index| row.get(index).map(str::to_owned)).collect())
             }
             _ => None,
         };
@@ -283,6 +283,7 @@ const COLUMNS_QUERY: &str = "WITH RECURSIVE made AS (
 
 /// Decodes a type OID and its modifier. A modifier of -1 means no limit.
 fn decode_type(oid: u32, modifier: i32) -> ValueType {
+    // The modifier of a length or a precision is stored with an offset of 4.
     let type_limit = if modifier >= 4 { u32::try_from(modifier - 4).ok() } else { None };
     // An interval's modifier has its units in the upper 16 bits.
     let digits = u8::try_from(modifier & 0xffff).ok().filter(|digits| *digits <= 6).unwrap_or(6);
@@ -294,6 +295,7 @@ fn decode_type(oid: u32, modifier: i32) -> ValueType {
         20 => ValueType::Int(8),
         700 => ValueType::Real(4),
         701 => ValueType::Real(8),
+        // The upper half has the precision, and the lowest 11 bits have the scale as a signed number.
         1700 => ValueType::Decimal(type_limit.map(|bits| {
             let scale = (bits & 0x7ff) as i16;
             ((bits >> 16) as u16, if scale < 0x400 { scale } else { scale - 0x800 })

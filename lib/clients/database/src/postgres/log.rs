@@ -47,7 +47,7 @@ pub(super) struct SlotReader {
     pub(super) transaction: Transaction,
     /// The LSN up to which the caller has stored the changes.
     durable_lsn: u64,
-    /// The LSN at which the reader has caught up.
+    /// The end of the log that the current reads aim for; `None` if they only take what has arrived.
     end_lsn: Option<u64>,
 }
 
@@ -130,7 +130,11 @@ impl SlotReader {
         Ok(())
     }
 
-    /// Continues at a stored position. Returns whether the server may have lost what came after the new [`Self::lsn`].
+    /// Continues at a stored position. After a failover or a restore, it continues after the last transaction that
+    /// was read, and fails if the server lacks that transaction.
+    ///
+    /// Returns whether the server may have lost transactions after the resulting [`Self::lsn`]. A snapshot that was
+    /// taken after that LSN may then have rows which the server no longer has.
     pub(super) fn resume(&mut self, position: &LogPosition) -> Result<bool> {
         let name = &self.names.slot;
         let stored_lsn = position.at.as_deref().and_then(parse_lsn);
@@ -152,8 +156,9 @@ impl SlotReader {
             return Err(lost("after a failover, the new primary may lack rows of the first snapshot"));
         }
 
-        // The slot of a restored disk is behind, as is one whose last confirmation was lost. The first releases
-        // stored neither the server nor the last transaction.
+        // After a restart, a slot that is behind the state has two possible causes: the last confirmation was lost, or
+        // the disk was restored. `resume_lsn` tells them apart by the last transaction. That is not possible with a
+        // state of the first releases, which stores neither the server nor that transaction.
         let may_be_restored =
             position.server.is_some() && position.server_started_at != self.server_started_at;
         let is_in_doubt = has_failed_over || may_be_restored && confirmed_lsn < self.lsn;
@@ -227,6 +232,7 @@ impl SlotReader {
     fn usable_slot(&self) -> Result<Slot> {
         let name = &self.names.slot;
         let mut slot = Slot::find(&self.catalog, name)?.ok_or_else(|| Slot::missing_error(name))?;
+        // While this reader streams the slot, it is itself the client that makes the slot active.
         slot.is_active &= !matches!(self.transport, Transport::Stream(_));
         slot.check_usable(name)?;
 
@@ -282,6 +288,7 @@ impl SlotReader {
         loop {
             let event = if self.is_polling() { self.poll()? } else { self.receive()? };
             match &event {
+                // The messages Begin and Commit are handled here, and not passed on.
                 Event::Message(bytes) if matches!(bytes.first(), Some(b'B' | b'C')) => {
                     if self.track_transaction(&pgoutput::parse(bytes)?) {
                         return Ok(Event::Commit);
@@ -380,6 +387,7 @@ impl SlotReader {
         }
 
         connection.await_commit()?;
+        // A query that stopped short of its limit has read the whole log up to `end_lsn`.
         if query.message_count < self.max_query_messages {
             self.lsn = self.lsn.max(end_lsn);
         }
@@ -394,6 +402,7 @@ impl SlotReader {
 
         self.durable_lsn = lsn;
 
+        // If the server's settings now make commits wait for this stream, close it and poll the slot instead.
         if matches!(self.transport, Transport::Stream(_)) && replication::would_be_synchronous(&self.catalog)?
         {
             self.transport = Transport::Undecided;

@@ -87,6 +87,7 @@ impl<'a> Decoder<'a> {
                 xid: self.read_u32()?,
             },
             b'C' => {
+                // Skips the flags and the LSN of the commit record.
                 self.take(9)?;
                 Message::Commit { end_lsn: self.read_u64()? }
             }
@@ -228,8 +229,9 @@ impl Snapshot {
         let parse_low_xid =
             |text: &str| text.parse::<u64>().ok().and_then(|xid| u32::try_from(xid & 0xffff_ffff).ok());
         let mut parts = text.split(':');
-        let (_, xmax, in_progress) =
-            (parse_low_xid(parts.next()?)?, parse_low_xid(parts.next()?)?, parts.next()?);
+        let _xmin = parse_low_xid(parts.next()?)?;
+        let xmax = parse_low_xid(parts.next()?)?;
+        let in_progress = parts.next()?;
         let in_progress =
             in_progress.split(',').filter(|xid| !xid.is_empty()).map(parse_low_xid).collect::<Option<_>>()?;
         Some(Self { xmax, in_progress })

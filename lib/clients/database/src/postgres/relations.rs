@@ -155,7 +155,8 @@ impl CatalogKey {
         })
     }
 
-    /// Sets the key of a relation: its replica identity, or the catalog's key if that has all columns or none.
+    /// Sets the key of a relation. That is its replica identity, unless the identity is FULL or has no columns: the
+    /// log then shows no key, and the catalog's is used.
     fn apply_to(&self, writer: &mut RowWriter) {
         let Relation { columns, has_full_identity, .. } = &writer.relation;
         let identity = columns.iter().filter(|column| column.is_key && !has_full_identity);
@@ -169,13 +170,8 @@ impl CatalogKey {
             |key: &&Vec<String>| key.iter().all(|name| columns.iter().any(|column| column.name == *name));
         let key = match self.columns.as_ref().filter(existed) {
             Some(key) if identity.is_empty() || is_same_key(key, &identity) => Some(key.clone()),
-            _ => {
-                if identity.is_empty() {
-                    None
-                } else {
-                    Some(identity)
-                }
-            }
+            _ if identity.is_empty() => None,
+            _ => Some(identity),
         };
 
         writer.has_known_key = key.is_some();

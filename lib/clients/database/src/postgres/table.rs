@@ -259,6 +259,7 @@ impl Reader {
         value::unescape(&row[self.field_ranges[*field_index].clone()], &mut value_text);
         let value_text = String::from_utf8(value_text)
             .map_err(|_| Error::invalid(format!("{} is not UTF-8", column.name)))?;
+        // The OIDs of `int8`, `int2` and `int4`.
         let is_integer = matches!(column.oid, 20 | 21 | 23);
         Ok(match value_text.parse() {
             Ok(number) if is_integer => Scalar::Int(number),

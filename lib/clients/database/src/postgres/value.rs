@@ -45,6 +45,9 @@ const BUILT_IN_TYPES: [(&str, u32); 13] = [
     ("jsonb", 3802),
 ];
 
+/// A number with fewer characters is within the range of a double, so it needs no check by [`is_readable`].
+const MIN_CHECKED_NUMBER_BYTES: usize = 300;
+
 impl TypeCatalog {
     /// Records the built-in base type that the log names for a domain, which may have been dropped since.
     pub(super) fn add_logged_domain(&mut self, oid: u32, base_name: &str) {
@@ -64,6 +67,7 @@ impl TypeCatalog {
             return self.sink_type(*base, *modifier);
         }
 
+        // `BUILT_IN_TYPES` has the names of most of these OIDs.
         let sink_type = match (oid, self.json_type(oid)) {
             // After an offset of 4, the modifier has the precision in its upper half, and a signed scale of 11 bits.
             (1700, _) if modifier >= 4 => {
@@ -113,7 +117,7 @@ pub(crate) fn write(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) {
     match json_type {
         JsonType::Bool => out.extend_from_slice(if text == b"t" { b"true" } else { b"false" }),
         JsonType::Number => match text {
-            [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..] if text.len() < 300 || is_readable(text) => {
+            [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..] if text.len() < MIN_CHECKED_NUMBER_BYTES || is_readable(text) => {
                 out.extend_from_slice(text);
             }
             _ => json::write_text_or_bytes(text, out),

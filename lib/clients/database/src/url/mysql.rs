@@ -137,6 +137,7 @@ pub(super) fn parse(text: &str, is_jdbc: bool, is_mariadb: bool) -> Result<Parse
 
     let ports = syntax::parse_ports(&ports, names.len(), 3306)?;
     let hosts = names.into_iter().zip(ports).map(|(name, port)| Host::new(name.to_owned(), port)).collect();
+    // The default TLS mode depends on the hosts, which are known only now.
     let defaults = Server::new(String::new(), hosts, String::new());
     server.hosts = defaults.hosts;
     server.tls = defaults.tls;

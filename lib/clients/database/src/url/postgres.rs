@@ -152,6 +152,7 @@ pub(super) fn parse(
     let mut ignored = Vec::new();
     let mut explicit = Settings::from_parameters(parameters, is_jdbc, &mut ignored)?;
     let has_password = explicit.get("password").is_some();
+    // A complete URL takes only `ALWAYS_FROM_ENVIRONMENT` from the environment.
     let is_complete = ["user", "host", "dbname"].iter().all(|keyword| explicit.get(keyword).is_some());
     let variable = |name: &str| environment.variables.get(name).filter(|value| !value.is_empty());
     let default_service = if is_complete { None } else { variable("PGSERVICE").map(String::as_str) };
@@ -176,6 +177,7 @@ pub(super) fn parse(
     let build = |settings: &Settings| settings.to_server(is_complete.then_some(&explicit), environment);
     let mut server = build(&settings)?;
     let mut warnings: Vec<_> = super::ignored_warning(&ignored).into_iter().collect();
+    // An unused variable gets a warning only if it would have changed the connection.
     for (keyword, name, value) in unused_variables {
         let mut with_variable = settings.clone();
         with_variable.0.insert(keyword, value.clone());
@@ -189,6 +191,7 @@ pub(super) fn parse(
         let message = format!("{name} in options has no effect: values have one format on every server");
         warnings.push(Warning::new(message, "remove it from the URL"));
     }
+    // With a CA file, `require` verifies the issuer, so it needs no warning.
     if server.tls.mode != TlsMode::Require || server.tls.files.ca_file.is_none() {
         warnings.extend(super::unverified_warning(
             &server,
@@ -356,6 +359,7 @@ impl Settings {
             return Err("remove `replication` from the URL: pools do not pass replication connections on, so changes are read over an ordinary one".into());
         }
 
+        // These calls only refuse the values that are not listed.
         self.choice("gssencmode", &[("disable", ()), ("allow", ()), ("prefer", ())])?;
         self.choice("ssl_max_protocol_version", &[("TLSv1.3", ())])?;
         Ok(())
@@ -398,6 +402,7 @@ impl Settings {
             ("require", ChannelBinding::Require),
         ];
         let binding = self.choice("channel_binding", &bindings)?;
+        // The settings that may imply a TLS mode. For a complete URL, those of the environment do not.
         let own = complete_url.unwrap_or(self);
         let tls = &mut server.tls;
 

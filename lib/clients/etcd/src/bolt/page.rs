@@ -119,6 +119,8 @@ impl Page {
         element: &Element,
     ) -> Result<(u64, u16), CheckError> {
         let truncated_bucket_error = || self.corruption("a bucket without a header");
+        // The value starts with 16 bytes: the root page and the sequence. In an inline bucket, a page header of 16
+        // bytes follows, which has the number of elements at its offset 10.
         let bucket_header = self.read_range(
             file,
             element.key_offset + u64::from(element.key_bytes),

@@ -2,6 +2,9 @@
 //!
 //! librdkafka's refresh callback runs only while a client is polled. An admin client is never polled, nor is a
 //! producer that waits for input, and their next authentication would use an expired token.
+//!
+//! A *lapse* is a period in which renewals fail or the token has expired. A broker's rejection during a lapse, or soon
+//! after one, is attributed to it rather than to wrong credentials.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, RecvTimeoutError};

@@ -183,6 +183,8 @@ impl Shape {
 }
 
 impl<'a> Open<'a> {
+    /// Returns the shape of the current value. The parts repeat: an array has one for all its elements, and a map
+    /// alternates between key and value.
     fn current(&self) -> Option<&'a Shape> {
         let parts = &self.shape?.parts;
         parts.get(self.index.checked_rem(parts.len())?)

@@ -41,9 +41,9 @@ struct MappedTable {
 fn contain(result: Result<()>, table: &mut Followed) -> Result<()> {
     match result {
         Err(error) if error.kind == FaultKind::Invalid && table.report.is_none() => {
-            table
-                .lines
-                .truncate(table.lines.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1));
+            // The error may have left an unfinished record.
+            let complete_bytes = table.lines.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+            table.lines.truncate(complete_bytes);
             table.mark_stale(error.message);
             Ok(())
         }
@@ -54,12 +54,13 @@ fn contain(result: Result<()>, table: &mut Followed) -> Result<()> {
 /// Whether a table needs the current transaction: it is not stale, and its snapshot may lack it.
 fn is_wanted_by(table: &Followed, log: &BinlogReader) -> bool {
     let snapshot = &table.bookmark.snapshot;
-    let is_early = snapshot
+    let is_before_snapshot_end = snapshot
         .saw_until
         .as_deref()
         .and_then(BinlogPosition::parse)
         .is_some_and(|end| !log.position.has_reached(&end));
 
+    // Without GTIDs to compare, the snapshot has every transaction before `saw_until`.
     let is_included = || {
         let known = log.server_info.parse_gtids(snapshot.saw.as_deref()).zip(log.transaction.gtid.clone());
         known.is_none_or(|(included, (gtid, _))| {
@@ -68,7 +69,7 @@ fn is_wanted_by(table: &Followed, log: &BinlogReader) -> bool {
             included.contains(&with_this)
         })
     };
-    table.stale.is_none() && !(is_early && is_included())
+    table.stale.is_none() && !(is_before_snapshot_end && is_included())
 }
 
 impl Router {
@@ -133,7 +134,8 @@ impl Router {
         Ok(())
     }
 
-    /// Gives up the tables that have changes which may never be committed.
+    /// Makes the tables stale that the current transaction has changed, because these changes may never be committed.
+    /// A table with a report survives a rollback, but not a cause that `is_unsupported`.
     fn abandon(&mut self, tables: &mut Tables, reason: &str, is_unsupported: bool) {
         for name in std::mem::take(&mut self.changed_tables) {
             let Some(table) = tables.get_mut(&name) else { continue };
@@ -156,7 +158,8 @@ impl Router {
         log: &mut BinlogReader,
     ) -> Result<()> {
         let text = statement.text;
-        // The log does not have the changes of that statement's triggers either.
+        // A statement that is logged instead of its rows may fire triggers. Their changes are not logged either, so any
+        // table may be affected.
         let mut targets = tables.keys().map(|name| self.names.logged(name));
         if targets.any(|[schema, table]| {
             Statement::classify(text, statement.target(schema, table)) == Statement::ModifyRows

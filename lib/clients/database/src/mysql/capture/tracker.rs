@@ -60,7 +60,8 @@ impl Tracker {
         table.add_finding(FindingKind::Dropped, message, "its changes continue if it is created again");
     }
 
-    /// At the end of the log, the catalog applies. If reading it fails, the next table map tries again.
+    /// Completes the table's definition from the catalog, which is valid once the reader is at the end of the log. An
+    /// error is ignored, because the next table map tries again.
     pub(super) fn catch_up(&mut self, table: &mut Followed, log: &mut BinlogReader) {
         drop(self.history.complete(&mut history_context(&self.schema, &self.name, log)));
         self.store_definition(table);
@@ -101,7 +102,7 @@ impl Tracker {
 
         let statement = Statement::classify(text, target);
         match &statement {
-            // The copies of a table that is gone for good keep their rows.
+            // The table was not created again. No truncate record is written, so that its copies keep their rows.
             Statement::Drop if self.is_missing => self.report_missing(table),
             Statement::Truncate | Statement::Drop => self.write_truncate(None, table, log)?,
             Statement::TruncatePartitions(partitions) => {
@@ -134,7 +135,7 @@ impl Tracker {
         let message = format!("{} got rows of another table: {}", self.name, abbreviate(statement));
         let hint = "unless they are the same rows, as after gh-ost, --resnapshot reads them";
         table.add_finding(FindingKind::Migration, &message, hint);
-        // After a record `t`, the copies lack all these rows.
+        // The table was dropped before, and that truncate record has emptied its copies. They lack all these rows.
         if self.history.is_absent() {
             table.add_finding(FindingKind::Gap, message, "--resnapshot reads its rows");
         }

@@ -45,11 +45,13 @@ impl SlotLog {
         }
 
         let relations = Relations::new(catalog, oid, catalog_columns, &options.columns)?;
+        // A stored column that the table no longer has is required, so that the next check misses it.
         let (signatures, mut columns) = relations.describe_catalog(&unpublished);
         for signature in checkpoint.columns.iter().filter(|stored| !signatures.contains(stored)) {
             fingerprint.required.insert(format!("the column {signature}"));
         }
 
+        // A column that the checkpoint lacks is removed, so that it is later found to be new.
         let names: Vec<_> = columns.names().cloned().collect();
         for (name, signature) in names.iter().zip(&signatures) {
             if !checkpoint.columns.contains(signature) {

@@ -98,7 +98,8 @@ impl SlotLog {
         Ok(renamed)
     }
 
-    /// A partition stays in the bookmark until its record `t` is written.
+    /// Notes the partitions that have left the table, and adds new ones to the bookmark. A departed one stays in the
+    /// bookmark until [`Self::write_departures`] has written its truncate record.
     fn note_departures(
         &mut self,
         name: &str,

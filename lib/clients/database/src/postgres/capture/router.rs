@@ -27,7 +27,7 @@ pub(super) struct Router {
     holding: HashSet<Rc<str>>,
     /// Whether an unknown relation may be a partition of a followed table.
     pub(super) may_have_partitions: bool,
-    /// The statement that has long values logged, if it is safe for the table with a report.
+    /// The hint to set REPLICA IDENTITY FULL, which logs unchanged long values; `None` if that is not safe to advise.
     pub(super) full_identity_hint: Option<String>,
 }
 
@@ -50,7 +50,7 @@ impl Router {
         }
     }
 
-    /// Returns whether a relation was taken for one of no followed table, and has it looked up again.
+    /// Returns whether a relation's changes were ignored because no followed table owned it, and forgets that verdict.
     pub(super) fn stop_ignoring(&mut self, oid: u32) -> bool {
         self.has_ignored(oid) && self.owners.remove(&oid).is_some()
     }
@@ -164,7 +164,7 @@ impl Router {
     ) -> Result<()> {
         let Some(owner) = self.owners.get(&oid) else {
             let Some(relation) = self.descriptions.get(&oid) else { return Ok(()) };
-            // This finds its owner.
+            // The owner was forgotten. Applying the last description finds it again, so this recurses only once.
             self.add_relation(relation.clone(), tables, log)?;
             return self.write(oid, change, tables, log);
         };
@@ -182,6 +182,7 @@ impl Router {
 
         match change {
             _ if table.stale.is_some() => {}
+            // `report_truncate` writes this record, once it knows all truncated relations.
             None if table.report.is_some() => {}
             None if oid != table.bookmark.oid => table.mark_stale("a partition was truncated"),
             None => decoder.write_truncate(None, &mut log.transaction, &mut table.lines),
@@ -279,7 +280,8 @@ fn switch_columns(oid: u32, decoder: &mut TableDecoder, table: &mut Followed, tr
         return table.set_columns(&columns);
     }
 
-    // The server checks a deferred key before it alters a table.
+    // The server checks a deferred key before it alters a table. So the held changes are free of duplicate keys by
+    // now, and are written before any change that has the new columns.
     let known = &table.bookmark.columns;
     let was_altered = !writer.has_deferred_key || !columns.extends(known) || !known.extends(&columns);
     table.report_columns(columns, writer.signatures.clone());

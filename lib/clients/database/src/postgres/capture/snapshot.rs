@@ -131,7 +131,7 @@ impl SlotLog {
         Ok(Ok(Plan { columns, key, unpublished, partitions, warnings }))
     }
 
-    /// Whether the step itself adds a table to the publication, when its snapshot starts.
+    /// Whether this reader will add the table to its own publication when the table's snapshot starts.
     pub(super) fn would_publish(&self, table: &Table) -> Result<bool> {
         let is_owner = format!(
             "EXISTS (SELECT FROM pg_catalog.pg_class
@@ -143,7 +143,7 @@ impl SlotLog {
             && ReplicaIdentity::query(&self.log.catalog, table.oid)?.remedy().is_none())
     }
 
-    /// Adds a table to the step's own publication, or removes it. If the server refuses, as it does unless the user
+    /// Adds a table to this reader's own publication, or removes it. If the server refuses, as it does unless the user
     /// owns both, the check of the publication names the statement.
     pub(super) fn set_published(&self, table: &Table, should_publish: bool) -> Result<()> {
         let is_member = format!(
