@@ -58,6 +58,13 @@ pub(crate) fn native_filters() -> impl Iterator<Item = Fun<BoundedData>> {
     jaq_filters.chain(limit_filters())
 }
 
+/// Returns the filters that enforce the limits. In each, `cv` is jaq's pair of context and input value.
+///
+/// - `__step` counts a step, checks the size of its input, and returns true.
+/// - `__times` multiplies its two arguments, unless that would repeat a string beyond the size limit.
+/// - `__text` converts its input for string interpolation.
+/// - `__shallow` passes on its input, unless that is a JSON text that is nested too deeply.
+/// - `tojson` replaces jaq's, which has no size limit.
 fn limit_filters() -> [Fun<BoundedData>; 5] {
     [
         run(("__step", v(0), |cv| bome(count_step(cv.0.data(), &cv.1).map(|()| Val::Bool(true))))),

@@ -37,7 +37,7 @@ fn instrument_term<'a>(original: Expr<'a>, natives: &NativeNames) -> Expr<'a> {
         Term::Str(format, parts) => {
             let is_literal = parts.iter().all(|part| !matches!(part, StrPart::Term(_)));
             // jaq's own interpolation would serialize a value of any size.
-            let instrument_string_part = |instrument_string_part| match instrument_string_part {
+            let instrument_string_part = |part| match part {
                 StrPart::Term(inner) if format.is_none() => {
                     StrPart::Term(pipe_into(recurse(inner), "__text"))
                 }
@@ -81,9 +81,7 @@ fn instrument_term<'a>(original: Expr<'a>, natives: &NativeNames) -> Expr<'a> {
         Term::Path(base, Path(parts)) => {
             let parts = parts
                 .into_iter()
-                .map(|(instrument_string_part, optional)| {
-                    (instrument_path_part(instrument_string_part, natives), optional)
-                })
+                .map(|(part, optional)| (instrument_path_part(part, natives), optional))
                 .collect();
             with_output_check(Term::Path(instrument_boxed(base), Path(parts)))
         }
@@ -109,6 +107,7 @@ fn instrument_binary<'a>(
         ),
         // `__times` checks the operands first, because string repetition could allocate without limit.
         BinaryOp::Math(Math::Mul) => with_output_check(Term::Call("__times", vec![left, right])),
+        // `left *= right` becomes `right as $__by | left |= __times(.; $__by)`.
         BinaryOp::UpdateMath(Math::Mul) => {
             let product = Term::Call("__times", vec![Term::Id, Term::Var("$__by")]);
             let update = binary_op(left, BinaryOp::Update, with_output_check(product));

@@ -171,7 +171,7 @@ impl Filter {
     }
 }
 
-/// Counts those in strings too, which may have expressions in them.
+/// Counts operators, opening brackets and keywords. Those in strings count too, since a string may hold expressions.
 fn count_operators(text: &str) -> usize {
     const KEYWORDS: [&str; 10] =
         ["or", "and", "if", "elif", "try", "as", "def", "reduce", "foreach", "label"];

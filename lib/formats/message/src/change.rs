@@ -271,6 +271,7 @@ impl UnexpectedChangeRecord {
 /// are nested inside the row, so the command would see them as missing or null.
 #[derive(Clone, Debug)]
 pub struct PlainRowGuard {
+    /// Each field path, with its slot in `selector`.
     paths: Vec<(String, usize)>,
     selector: FieldSelector,
     op_finder: Finder<'static>,
@@ -324,10 +325,9 @@ impl PlainRowGuard {
         let mut row_values = self.selector.empty_slots();
 
         // Cannot fail: both objects were parsed above.
-        let _ = (
-            self.selector.extract(record, &mut envelope_values),
-            self.selector.extract(row.as_bytes(), &mut row_values),
-        );
+        let _ = self.selector.extract(record, &mut envelope_values);
+        let _ = self.selector.extract(row.as_bytes(), &mut row_values);
+
         let is_only_in_row =
             |slot: usize| envelope_values[slot] == Value::Missing && row_values[slot] != Value::Missing;
         if let Some((path, _)) = self.paths.iter().find(|(_, slot)| is_only_in_row(*slot)) {

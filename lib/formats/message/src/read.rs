@@ -69,6 +69,7 @@ impl DecodeError {
 pub fn read(line: &[u8]) -> Result<Message<'_>, DecodeError> {
     let mut message = Message::default();
     let mut is_message = false;
+    // `None` until a field gives the value; `Some(None)` is a tombstone.
     let mut message_value: Option<Option<MessageBytes>> = None;
     let mut first_error = None;
     ndjson::for_each_field(line, |name, field_value| {

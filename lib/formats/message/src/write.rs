@@ -96,6 +96,7 @@ impl Writer {
             self.cached_second = Some(second);
             self.cached_prefix.clear();
             values::time::write_rfc3339(second * 1_000_000, &mut self.cached_prefix);
+            // Remove the `Z`, which belongs after the fraction.
             self.cached_prefix.pop();
         }
 
@@ -114,6 +115,7 @@ fn write_value(value: &[u8], line: &mut Vec<u8>) {
         line.extend_from_slice(b",\"value\":");
         line.extend_from_slice(value);
         line.push(b'}');
+        // With a brace in place of the comma, the field is an object of its own that the scanner can check.
         line[comma_index] = b'{';
 
         let mut is_single_value = false;

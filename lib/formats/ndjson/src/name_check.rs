@@ -223,6 +223,7 @@ impl ExpectedField {
                 _ => {}
             });
 
+            // If this object is a change record, the rest of the path may be inside its row.
             if matched_value == Value::Missing
                 && let Some(row) = changed_row(object)
                 && let found @ (FieldLookup::Present | FieldLookup::Similar(_)) = self.lookup_from(row, depth)

@@ -13,7 +13,8 @@ use crate::simd::BLOCK_BYTES;
 
 /// Ends a list of edges.
 pub(crate) const NO_EDGE: u32 = u32::MAX;
-/// The bit in [`Edge::key_bits`] that every line has already. Those below it stand for keys.
+/// The bit in [`Edge::key_bits`] of an edge that keeps its line from being plain (see [`ShapeCache::is_plain`]).
+/// Every line starts with this bit set, so such an edge counts as a duplicate key. The bits below it stand for keys.
 pub(crate) const UNKNOWN_KEYS: u64 = 1 << 47;
 /// The longest list of edges that is worth searching.
 const MAX_EDGES_PER_STATE: usize = 32;
@@ -70,7 +71,7 @@ pub(crate) struct Edge {
     pub(crate) target: u32,
     /// The edge to try if this one does not match.
     pub(crate) alternative: u32,
-    /// A bit for each of its keys. Equal keys at the same depth have the same.
+    /// A bit for each key in the literal. Equal keys at the same depth have the same bit; other keys may share it.
     pub(crate) key_bits: u64,
     /// The slots below its keys, which an earlier key of the same name may have filled.
     pub(crate) stale_slots: Box<[usize]>,
@@ -152,20 +153,23 @@ impl ShapeCache {
         None
     }
 
+    /// Returns the bit of a key. Keys are numbered as they appear, and take turns on the bits below [`UNKNOWN_KEYS`].
     pub(crate) fn key_bit(&mut self, depth: usize, name: &str) -> u64 {
         let count = self.key_numbers.len();
         1 << (*self.key_numbers.entry((depth, name.to_owned())).or_insert(count)
             % UNKNOWN_KEYS.ilog2() as usize)
     }
 
-    /// Adds an edge that leads to `position`. Returns `None` if the state has it, so that its value must be invalid.
+    /// Adds an edge that leads to `position`. Returns `None` if the state has that edge already: then it was the
+    /// value after the edge that did not match, and learning cannot help.
     pub(crate) fn add_edge(&mut self, state: u32, edge: Edge, position: Position) -> Option<()> {
         let is_same = |other: &Edge| other.kind == edge.kind && other.literal.bytes() == edge.literal.bytes();
         if self.edges_of(state).any(|index| is_same(&self.edges[index])) {
             return None;
         }
 
-        // The last two edges tell producers apart, and so predict the next one.
+        // A state is identified by its position and the bytes of the last two edges before it. These differ between
+        // producers, so each producer gets its own states, whose first edge usually matches.
         let origin = Origin { position, bytes: edge.literal.bytes().into() };
         let identity = (origin.clone(), self.origins.get(&state)?.bytes.clone());
         let mut target = NO_EDGE;

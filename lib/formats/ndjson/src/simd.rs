@@ -45,11 +45,13 @@ fn find_marked(bytes: &[u8], mut pos: usize, mark: impl Fn(&Chunk) -> u32) -> us
         pos += CHUNK_BYTES;
     }
 
+    // Less than a chunk is left. Classify the last full chunk and drop the bits before `pos`, or else a padded copy.
     let rest = &bytes[pos..];
     let mask = match bytes.last_chunk() {
         Some(chunk) => mark(chunk) >> (CHUNK_BYTES - rest.len()),
         None => mark(&load_short(rest).to_le_bytes()),
     };
+    // The extra bit makes the end of `bytes` the result if nothing before it is marked.
     pos + (mask | 1 << rest.len()).trailing_zeros() as usize
 }
 
@@ -70,7 +72,8 @@ pub fn load_short(bytes: &[u8]) -> u128 {
     }
 }
 
-/// Counts the newlines. Sums that fit a byte let the compiler use vectors.
+/// Counts the newlines, in parts of fewer than 256 bytes. The count of a part then fits a `u8`, which lets the
+/// compiler use vector instructions.
 pub(crate) fn count_newlines(bytes: &[u8]) -> u64 {
     let count = |part: &[u8]| u64::from(part.iter().map(|byte| u8::from(*byte == b'\n')).sum::<u8>());
     let (parts, rest) = bytes.as_chunks::<224>();

@@ -19,6 +19,9 @@ use crate::{BlobStore, Descriptor, Error, Index, MAX_DOCUMENT_BYTES, Result};
 /// The maximum number of files and links in an image archive; far more than any real archive has.
 const MAX_FILES: usize = 100_000;
 
+/// The maximum number of names that are tried when following links to a file.
+const MAX_LINK_LOOKUPS: usize = 8;
+
 /// Locks an archive against concurrent rewrites.
 pub(crate) fn lock_archive(path: &Path) -> Result<Lock> {
     let inode = || fs::metadata(path).map(|metadata| metadata.ino()).map_err(Error::io(path));
@@ -32,7 +35,8 @@ pub(crate) fn lock_archive(path: &Path) -> Result<Lock> {
     }
 }
 
-/// Whether the file is shorter than a tar header, and lacks its padding.
+/// Whether the file is a short text: no longer than a tar header, with a newline, and without the zero bytes that pad
+/// such a header.
 fn is_text(path: &Path) -> bool {
     files::read(path, 512).is_ok_and(|bytes| bytes.contains(&b'\n') && !bytes.contains(&0))
 }
@@ -73,6 +77,8 @@ impl Archive {
                 }
                 // Docker stores a repeated layer only once and links to it.
                 b'1' | b'2' => {
+                    // The target of a symbolic link (`2`) is relative to its directory, and that of a hard link (`1`)
+                    // to the root.
                     let last_slash = if member.type_flag == b'2' {
                         name.iter().rposition(|&byte| byte == b'/')
                     } else {
@@ -100,7 +106,7 @@ impl Archive {
 
     fn find_extent(&self, name: &str) -> Result<(u64, u64)> {
         let mut name = name.as_bytes();
-        for _ in 0..8 {
+        for _ in 0..MAX_LINK_LOOKUPS {
             if let Some(extent) = self.files.get(name) {
                 return Ok(*extent);
             }

@@ -12,6 +12,9 @@ use crate::{
     Result, layer_stream, media_type, tree,
 };
 
+/// The maximum number of documents on the way to a manifest: the indexes, and the manifest itself.
+const MAX_DOCUMENT_DEPTH: usize = 4;
+
 /// An image for one platform, or a root file system directory (a tree) treated as an image.
 #[derive(Clone, Debug)]
 pub struct Image {
@@ -135,7 +138,7 @@ impl Image {
 /// Resolves the manifest for a platform, following nested indexes.
 pub(crate) fn resolve_manifest(source: &ImageSource, platform: Option<&Platform>) -> Result<Descriptor> {
     let mut descriptor = source.root.clone();
-    for _ in 0..4 {
+    for _ in 0..MAX_DOCUMENT_DEPTH {
         if !descriptor.is_index() {
             return Ok(descriptor);
         }

@@ -203,6 +203,7 @@ fn complete_partial_blob(
 
     file.seek(SeekFrom::Start(length)).map_err(io_error(partial_path))?;
     if length < blob.size {
+        // One byte more than is missing shows whether the content is too long.
         let mut remaining_content = open_at(length)?.take(blob.size - length + 1);
         let mut buffer = vec![0; 1 << 18];
         loop {

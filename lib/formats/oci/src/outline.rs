@@ -125,6 +125,7 @@ impl LayerOutline {
         self.entries.is_empty()
     }
 
+    /// Returns the flags of the path with this hash; 0 if the layer has no entry for it.
     pub(crate) fn flags(&self, hash: u64) -> u64 {
         let search_result = self.entries.binary_search_by_key(&hash, |entry| entry & !FLAGS_MASK);
         search_result.map_or(0, |index| self.entries[index] & FLAGS_MASK)
@@ -138,6 +139,10 @@ impl LayerOutline {
     }
 
     /// Serializes the outline for caching.
+    ///
+    /// After the magic bytes come three counts of 8 bytes: of the entries, the links, and the bytes of link targets.
+    /// Then follow the entries, the links and the targets. A link has 16 bytes: its hash with `is_hard` in the lowest
+    /// bit, and the offset and length of its target. All numbers are little-endian.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = OUTLINE_MAGIC.to_vec();
         for count in [self.entries.len(), self.links.len(), self.link_targets.len()] {

@@ -9,6 +9,7 @@
 //! describe, in GNU (`L`, `K`) or PAX (`x`, see pax(1)) format.
 
 use std::io::{self, BufRead, Read};
+use std::ops::Range;
 
 pub(crate) use archive::tar_header::BLOCK_BYTES;
 use archive::tar_header::{GID, MODE, SIZE, TYPE_FLAG, UID, until_nul};
@@ -18,6 +19,16 @@ use crate::{Error, Result};
 
 /// The maximum size of an extension entry, which may hold extended attributes.
 const MAX_EXTENSION_BYTES: u64 = 1 << 20;
+
+/// The header field with the target of a link.
+const LINK_NAME: Range<usize> = 157..257;
+/// The header fields of an old GNU sparse file (type `S`): its first segments, whether blocks with more follow, and
+/// its size with the holes.
+const SPARSE_SEGMENTS: Range<usize> = 386..482;
+const SPARSE_IS_EXTENDED: usize = 482;
+const SPARSE_REAL_SIZE: Range<usize> = 483..495;
+/// The length of the segments in each of those blocks. The byte after them says whether another block follows.
+const SPARSE_BLOCK_SEGMENTS_BYTES: usize = 504;
 
 /// A buffered input for the tar reader that can skip bytes.
 pub(crate) trait TarInput: BufRead {
@@ -156,7 +167,7 @@ impl<I: TarInput> TarReader<I> {
         let mut sparse_map = None;
         let mut size = self.unread_content_bytes;
         if type_flag == b'S' {
-            size = parse_numeric(&header[483..495])?;
+            size = parse_numeric(&header[SPARSE_REAL_SIZE])?;
             sparse_map = Some(self.read_old_gnu_sparse_map(header, size)?);
         } else if is_pax_sparse {
             let map = extensions.sparse.into_sparse_map(&mut self.body())?;
@@ -172,7 +183,7 @@ impl<I: TarInput> TarReader<I> {
 
         self.link.clear();
         let link = extensions.long_link.or(extensions.link);
-        self.link.extend_from_slice(link.as_deref().unwrap_or(until_nul(&header[157..257])));
+        self.link.extend_from_slice(link.as_deref().unwrap_or(until_nul(&header[LINK_NAME])));
         if matches!(type_flag, 0 | b'0' | b'7' | b'S') {
             // In old tar formats, a trailing slash marks a directory.
             type_flag = if type_flag == 0 && self.path.ends_with(b"/") { b'5' } else { b'0' };
@@ -191,13 +202,13 @@ impl<I: TarInput> TarReader<I> {
     /// Reads an old GNU sparse map: four segments in the header, and more in the blocks after it.
     fn read_old_gnu_sparse_map(&mut self, header: &[u8; BLOCK_BYTES], size: u64) -> Result<SparseMap> {
         let mut segments = Vec::new();
-        let mut is_extended = header[482] != 0;
-        sparse::parse_old_gnu_segments(&header[386..482], &mut segments)?;
+        let mut is_extended = header[SPARSE_IS_EXTENDED] != 0;
+        sparse::parse_old_gnu_segments(&header[SPARSE_SEGMENTS], &mut segments)?;
         while is_extended {
             let mut block = [0; BLOCK_BYTES];
             self.input.read_exact(&mut block).map_err(map_eof_to_truncated)?;
-            sparse::parse_old_gnu_segments(&block[..504], &mut segments)?;
-            is_extended = block[504] != 0;
+            sparse::parse_old_gnu_segments(&block[..SPARSE_BLOCK_SEGMENTS_BYTES], &mut segments)?;
+            is_extended = block[SPARSE_BLOCK_SEGMENTS_BYTES] != 0;
         }
         SparseMap::new(segments, size, self.unread_content_bytes)
     }

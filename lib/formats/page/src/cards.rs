@@ -9,6 +9,8 @@ use crate::labels::label;
 use crate::part::{Cell, Part};
 
 const MAX_BOXES: usize = 500;
+/// The greatest number of steps that may precede a step in the picture of a flow.
+const MAX_FLOW_DEPTH: usize = 20;
 
 struct Row<'a> {
     part: &'a Part,
@@ -39,7 +41,7 @@ impl Row<'_> {
         self.part.column_index(name).map_or_default(|col| to_html(&self.cells[col], true))
     }
 
-    /// Returns the colour, and the word that says the same.
+    /// Returns the CSS class and the HTML of the row's `status` or `state`; both are empty if it has neither.
     fn state(&self) -> (&'static str, String) {
         let col = self.part.column_index("status").or(self.part.column_index("state"));
         col.map_or(("", String::new()), |col| {
@@ -50,7 +52,7 @@ impl Row<'_> {
         })
     }
 
-    /// Returns each other field that has a value.
+    /// Returns the HTML of each field that has a value and is not among those already `shown`.
     fn details(&self, shown: &[&str]) -> impl Iterator<Item = String> {
         let fields =
             self.part.columns.iter().zip(self.cells).filter(move |(column, cell)| {
@@ -75,7 +77,7 @@ pub(crate) fn has_problems(part: &Part) -> bool {
     ["status", "why"].iter().all(|name| part.column_index(name).is_some())
 }
 
-/// What is between backquotes is a command.
+/// Escapes a text, and marks what is between backquotes as code.
 fn with_code(text: &str) -> String {
     if text.matches('`').count() % 2 == 1 {
         return escape_xml(text);
@@ -87,7 +89,7 @@ fn with_code(text: &str) -> String {
         .collect()
 }
 
-/// Those that need nothing are folded.
+/// Renders each finding as a card. Those that pass or do not apply come last, in a collapsed section.
 pub(crate) fn problems(part: &Part) -> String {
     let card = |row: &Row| {
         let (colour, state) = row.state();
@@ -140,6 +142,7 @@ pub(crate) fn tiles(part: &Part) -> String {
     )
 }
 
+/// Renders the steps as tiles in columns. A step is in the column after the last step that writes what it reads.
 pub(crate) fn flow(part: &Part) -> String {
     let steps: Vec<_> = rows(part).collect();
     let writers = |step: &Row| -> Vec<_> {
@@ -150,8 +153,8 @@ pub(crate) fn flow(part: &Part) -> String {
     let writers: Vec<_> = steps.iter().map(writers).collect();
     let mut depths = vec![0; steps.len()];
 
-    // A cycle ends with the rounds.
-    for _ in 0..steps.len().min(20) {
+    // Each round moves every step behind its writers. The rounds are limited, because a cycle would never settle.
+    for _ in 0..steps.len().min(MAX_FLOW_DEPTH) {
         depths = writers
             .iter()
             .map(|writers| writers.iter().map(|writer| depths[*writer] + 1).max().unwrap_or(0))
@@ -170,7 +173,7 @@ pub(crate) fn flow(part: &Part) -> String {
 
     format!(
         "<div class=\"flow\">\n{}</div>\n{}",
-        (0..=20).filter_map(column).collect::<String>(),
+        (0..=MAX_FLOW_DEPTH).filter_map(column).collect::<String>(),
         omitted(part)
     )
 }

@@ -29,7 +29,7 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
     let mut body = format!("<p class=\"summary {class}\">{}</p>\n", escape_xml(&summary));
     body += &overview(parts);
 
-    // The overview has all that there is to say about a bare status.
+    // A part with a status and no rows needs no section if there is an overview, which shows all of it.
     let is_shown = |part: &Part| {
         parts.len() < MIN_OVERVIEW_PARTS || !part.rows.is_empty() || part.heading.status.is_none()
     };
@@ -190,6 +190,7 @@ fn render_table(part: &Part) -> String {
 
     // Multi-line texts, such as a diff, are shown below their row.
     let (multiline_columns, columns): (Vec<_>, Vec<_>) = (0..part.columns.len()).partition(is_multiline);
+    // A column with the same value in every row is shown once above the table, unless no column would be left.
     let is_constant =
         |col: &usize| part.rows.len() > 2 && part.rows.iter().all(|row| row[*col] == first_row[*col]);
     let (constant_columns, columns): (Vec<_>, Vec<_>) = columns.into_iter().partition(is_constant);

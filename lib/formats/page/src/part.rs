@@ -104,7 +104,7 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
         }
     }
 
-    // What to do comes first.
+    // The upgrades of a verdict tell the reader what to do, so they come first. The sort is stable.
     finished_parts.sort_by_key(|part| has_explicit_parts || part.heading.title != "verdict: upgrades");
     Ok(finished_parts)
 }
@@ -139,7 +139,8 @@ fn parse_record(line: &[u8]) -> Result<(String, Vec<(String, Cell)>), ndjson::Sc
         if name.decode() == "record" && is_type(&text) && !text.is_empty() {
             record = text.into_owned();
         } else {
-            // Commands print their times in UTC. A fraction that a table would cut off may be a user's.
+            // A table may shorten the times of our own commands. In a row without a record type, it may shorten only
+            // a time in UTC without a fraction, because nothing of that is lost.
             let is_own_time = !record.is_empty() || text.ends_with('Z') && !text.contains('.');
             fields.push((name.decode().into_owned(), parse_cell(&value, is_own_time)));
         }
@@ -184,8 +185,9 @@ impl Part {
         self.columns.iter().position(|column| column.name == name)
     }
 
-    /// Moves each column that has lists of objects into a part of its own: upgrades, then the shortest. With several
-    /// rows, their objects get the row's first field.
+    /// Moves each column that has lists of objects into a part of its own. Returns these parts: a list of upgrades
+    /// first, and the others by their length. If there are several rows, each object also gets the first field of
+    /// its row, which shows where it came from.
     fn take_object_lists(&mut self) -> Result<Vec<Self>, String> {
         let mut lists = Vec::new();
         for col in 0..self.columns.len() {

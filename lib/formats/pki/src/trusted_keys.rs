@@ -57,6 +57,7 @@ impl TrustedKey {
 /// Fails if there is no public key, or a line `repositories:` is malformed or has no key after it.
 pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
     let text = to_text(content);
+    // Each section has the patterns of a line `repositories:`, and the text up to the next such line.
     let mut sections = vec![(Vec::new(), String::new())];
     let mut is_in_block = false;
     for (index, line) in text.split('\n').enumerate() {
@@ -67,6 +68,7 @@ pub fn parse(content: &[u8]) -> Result<Vec<TrustedKey>, Error> {
         };
         is_in_block &= !line.contains("-----END ");
 
+        // A misspelled keyword counts too, so that it is an error. The Base64 in a block may start with any letters.
         let is_scope = !is_in_block && starts_with_keyword(rest, "repo");
         is_in_block |= rest.contains("-----BEGIN ") && !rest.contains("-----END ");
         if let Some((_, section)) = sections.last_mut() {
@@ -110,7 +112,8 @@ pub fn is_declared_unsigned(content: &[u8], repository: &str) -> Result<bool, Er
     Ok(is_declared)
 }
 
-/// A key may also be in DER, or between comments in any encoding.
+/// Decodes the file with `\n` as its only line end. Invalid bytes are no error, because a key may be in DER, and
+/// comments may be in any encoding.
 fn to_text(content: &[u8]) -> String {
     files::text::decode_text_lossy(content).replace("\r\n", "\n").replace('\r', "\n")
 }

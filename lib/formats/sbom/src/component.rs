@@ -48,8 +48,8 @@ pub(crate) fn image_properties(bom: &Bom) -> Vec<Property> {
         let command = layer.created_by.as_ref().map_or_default(|command| format!(" {command}"));
         Property::new(format!("{LAYER_PROPERTY}:{}", layer.index), format!("{}{command}", layer.diff_id))
     });
-    let file_properties = |name, file_properties: &[UnreadableFile]| -> Vec<Property> {
-        file_properties
+    let file_properties = |name, files: &[UnreadableFile]| -> Vec<Property> {
+        files
             .iter()
             .map(|file| Property::new(name, serde_json::to_string(file).unwrap_or_default()))
             .collect()
@@ -190,7 +190,7 @@ impl DeclaredPackage<'_> {
     fn trivy_source(&self) -> Option<(String, String)> {
         let trivy_property = |name: &str| {
             self.property(&format!("aquasecurity:trivy:{name}"))
-                .filter(|trivy_property| !trivy_property.is_empty())
+                .filter(|value| !value.is_empty())
         };
         let epoch = trivy_property("SrcEpoch").filter(|epoch| *epoch != "0").map(|epoch| format!("{epoch}:"));
         let release = trivy_property("SrcRelease").map(|release| format!("-{release}"));

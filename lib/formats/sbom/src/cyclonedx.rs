@@ -48,7 +48,8 @@ struct Component {
     evidence: Option<Evidence>,
     #[serde(skip_serializing)]
     components: Vec<Component>,
-    /// Whether this is the document's subject or an application whose parts are listed: no feed knows it.
+    /// Whether this is the document's subject or an application whose parts are listed. No vulnerability feed
+    /// has such a component, so it is not reported as unread if it lacks a usable package URL.
     #[serde(skip)]
     is_assembly: bool,
 }
@@ -209,9 +210,9 @@ fn build_bom(input: InputDocument) -> Bom {
     for component in &all_components {
         if component.purl.is_empty() {
             if component.is_package() && !component.is_assembly {
-                let unread_files =
+                let unread_file =
                     UnreadableFile { location: component.full_name(), why: "not a package URL".to_owned() };
-                bom.list.unread.push(unread_files);
+                bom.list.unread.push(unread_file);
             }
             continue;
         }

@@ -156,14 +156,15 @@ fn parse_purl(text: &str) -> Option<Purl> {
         }
     }
 
+    let version = match version {
+        None | Some("") => None,
+        Some(version) => Some(percent_decode(version)?),
+    };
     let purl = Purl {
         kind: kind.to_lowercase(),
         namespace: percent_decode(namespace)?,
         name: percent_decode(name)?,
-        version: version
-            .filter(|version| !version.is_empty())
-            .map(percent_decode)
-            .map_or(Some(None), |v| v.map(Some))?,
+        version,
         qualifiers,
         subpath: percent_decode(subpath.trim_matches('/'))?,
     };

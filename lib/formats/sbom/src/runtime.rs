@@ -95,9 +95,9 @@ impl Runtime {
             let is_below = |dir: &str| package.location.starts_with(dir);
             let is_system_file =
                 ["usr/bin/", "usr/sbin/", "usr/lib/", "usr/lib64/"].into_iter().any(is_below);
-            !(package.owner.is_some()
-                || is_system_file && by_distro.contains(&runtime)
-                || is_below("opt/bitnami/") && by_bitnami.contains(&runtime))
+            let is_from_distro = is_system_file && by_distro.contains(&runtime);
+            let is_from_bitnami = is_below("opt/bitnami/") && by_bitnami.contains(&runtime);
+            package.owner.is_none() && !is_from_distro && !is_from_bitnami
         });
     }
 

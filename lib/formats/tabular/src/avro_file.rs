@@ -33,9 +33,12 @@ pub(crate) struct AvroConverter {
 impl AvroConverter {
     /// Reads the header.
     pub(crate) fn new(input: &mut impl Read) -> io::Result<Self> {
+        // Skip the magic bytes.
         read_array::<4>(input)?;
         let mut header = input.take(MAX_BLOCK_BYTES);
         let mut metadata = HashMap::new();
+        // The metadata is a map in blocks, each with its count of entries; a count of 0 ends it. A negative count is
+        // followed by the size of the block, which is not needed.
         while let count @ (..=-1 | 1..) = read_long(&mut header)? {
             if count < 0 {
                 read_long(&mut header)?;

@@ -115,6 +115,7 @@ pub(crate) fn text_kind<S: Source>(
         }
 
         let length = reader.read(&mut chunk)?;
+        // Overlap with the previous read, because the `\n{"` that `json_kind` searches for may span both.
         let new_start = text.len().saturating_sub(3);
         text.extend_from_slice(&chunk[..length]);
         is_complete = length == 0;

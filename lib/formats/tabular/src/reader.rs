@@ -225,6 +225,7 @@ impl<S: Source> RowReader<S> {
         };
 
         let mut reader = InputReader::text(input).with_encoding(csv.encoding);
+        // The reader starts again at the first byte. Skip the head, which the converter gets as it is.
         io::copy(&mut (&mut reader).take(head.text.len() as u64), &mut io::sink())?;
         let mut csv = csv.clone();
         csv.separator = csv.separator.or((*format == Some(Format::Tsv)).then_some(b'\t'));

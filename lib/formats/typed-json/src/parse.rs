@@ -47,7 +47,8 @@ pub fn items(value: Value<'_>) -> Result<Vec<Value<'_>>, ValueError> {
     ndjson::array_items(json).map_err(|error| ValueError::new(format!("not JSON: {error}")))
 }
 
-/// Returns the text of a string or a number: numbers can be text, and text can have only digits.
+/// Returns the text of a string or a number. Either is accepted for the other, since a number may be quoted and a
+/// text may consist of digits.
 pub fn scalar(value: Value<'_>) -> Option<Cow<'_, str>> {
     match value {
         Value::Number(text) => Some(text.into()),

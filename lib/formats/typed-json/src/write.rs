@@ -114,7 +114,7 @@ pub fn time(nanos: i128, out: &mut Vec<u8>) {
 /// Appends the timestamp that is `nanos` after 1970-01-01T00:00, in UTC or without a zone.
 pub fn timestamp(nanos: i128, is_utc: bool, out: &mut Vec<u8>) {
     out.push(b'"');
-    // 64 bits of seconds, the coarsest unit of any format, have fewer days than that.
+    // The days always fit an `i64`: no format has more than 64 bits, or a unit coarser than seconds.
     push_date(i64::try_from(nanos.div_euclid(NANOS_PER_DAY)).unwrap_or_default(), out);
     out.push(b'T');
     push_time(nanos.rem_euclid(NANOS_PER_DAY), out);

@@ -115,6 +115,7 @@ impl TimestampParser {
 fn parse_millis_suffix(text: [u8; 8]) -> Option<i64> {
     // After the XOR, digit bytes hold their value (below 10) and the other bytes are zero.
     let lanes = u64::from_le_bytes(text) ^ u64::from_le_bytes(*b":00.000Z");
+    // Adding 0x76 sets the high bit of each byte that is 10 or more.
     let has_non_digit = (lanes | lanes.wrapping_add(0x7676_7676_7676_7676)) & 0x8080_8080_8080_8080 != 0;
     let digit = |index: u32| (lanes >> (8 * index) & 0xff).cast_signed();
     let seconds = digit(1) * 10 + digit(2);

@@ -71,7 +71,7 @@ pub struct Size {
 
 const SIZE_UNITS: [(&str, u64); 4] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1)];
 
-/// The units that are read, but not written. `KB` may mean 1,000 or 1,024 bytes, so it is none.
+/// The units that are read, but not written. `KB` may mean 1,000 or 1,024 bytes, so it is not among them.
 const FURTHER_SIZE_UNITS: [(&str, u64); 5] =
     [("TiB", 1 << 40), ("kB", 1000), ("MB", 1_000_000), ("GB", 1_000_000_000), ("TB", 1_000_000_000_000)];
 

@@ -76,6 +76,7 @@ pub(crate) fn parse_pep440(text: &str) -> Option<Pep440<'_>> {
         return None;
     }
 
+    // The numbers are indexes into the list of labels above.
     let pre = match pre {
         Some((0 | 1, number)) => Prerelease::Alpha(number),
         Some((2 | 3, number)) => Prerelease::Beta(number),
@@ -125,6 +126,8 @@ fn take_implicit_post<'a>(text: &mut &'a str) -> Option<Number<'a>> {
 }
 
 /// Builds the sort key of `LegacyVersion`, which setuptools used before PEP 440.
+///
+/// Its parts compare as text. Numbers are padded to eight digits, and words start with `*` to sort before them.
 fn legacy_sort_key(text: &str) -> Vec<String> {
     let text = text.to_lowercase();
     let mut parts: Vec<String> = Vec::new();

@@ -98,6 +98,7 @@ impl<'a> Field<'a> {
                 if scalar.len() <= 40 && !scalar.contains(['\n', ',', '[', ']']) =>
             {
                 let kind = self.node.value.type_name();
+                // The brackets may just be missing. Suggest them only if the value would be a valid item.
                 let hint = match self.problems.probe(|| drop(read(self))).first() {
                     Some(report) if !report.needs_quotes => {
                         format!("as an item it is invalid too: {}", report.problem.message)

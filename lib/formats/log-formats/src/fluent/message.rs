@@ -24,7 +24,7 @@ pub enum Message<'a> {
 pub struct Events<'a> {
     /// The Fluentd tag by which the events are routed, such as `app.web`.
     pub tag: Cow<'a, str>,
-    /// The chunk ID, if the sender expects an acknowledgement. Without one, the sender resends the chunk.
+    /// The chunk ID, if the sender expects an acknowledgement. The sender resends a chunk that is not acknowledged.
     pub chunk_id: Option<&'a str>,
     /// The number of events that the sender declares in the `size` option.
     pub declared_count: Option<u64>,
@@ -82,7 +82,8 @@ impl<'a> Message<'a> {
         let second_bytes = decoder.skip()?;
         let (layout, content, consumed_elements) = match second_element {
             Item::Array(_) => {
-                (Layout::Entries, &second_bytes[bytes_after_tag.len() - lookahead.unread_bytes.len()..], 2)
+                let array_header_len = bytes_after_tag.len() - lookahead.unread_bytes.len();
+                (Layout::Entries, &second_bytes[array_header_len..], 2)
             }
             Item::Bytes(events) => (Layout::Entries, events, 2),
             // Senders that predate the binary type pack events in a string. A string that starts with a
@@ -95,6 +96,7 @@ impl<'a> Message<'a> {
                 return Err(Error::Malformed("its events are neither a list nor bytes"));
             }
             _ => {
+                // The second element was the time, and the third is the record.
                 decoder.skip()?;
                 (Layout::Single, &bytes_after_tag[..bytes_after_tag.len() - decoder.unread_bytes.len()], 3)
             }

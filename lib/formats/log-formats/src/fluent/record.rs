@@ -7,6 +7,10 @@ use ndjson::{FieldSelector, ScanError, Value};
 
 use crate::fluent::{EventTime, TAG_FIELD, TIME_FIELD, number, pack};
 
+/// The markers of a map and an array with a 16-bit count. Those with a 32-bit count are one higher.
+const MAP16_MARKER: u8 = 0xde;
+const ARRAY16_MARKER: u8 = 0xdc;
+
 /// An event to send, backed by a line that holds a JSON object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event<'a> {
@@ -78,8 +82,8 @@ impl Transcoder<'_> {
     fn pack_value(&mut self, out: &mut Vec<u8>) {
         match self.peek_token() {
             b'"' => self.pack_string(out),
-            b'{' => self.pack_container(b'}', 0xde, out),
-            b'[' => self.pack_container(b']', 0xdc, out),
+            b'{' => self.pack_container(b'}', MAP16_MARKER, out),
+            b'[' => self.pack_container(b']', ARRAY16_MARKER, out),
             b't' => self.pack_literal(4, |out| pack::bool(true, out), out),
             b'f' => self.pack_literal(5, |out| pack::bool(false, out), out),
             b'n' => self.pack_literal(4, pack::nil, out),

@@ -74,6 +74,7 @@ impl NdjsonRows {
                 for _ in 0..count {
                     let key_start = out.len();
                     json::write_key(decoder, formatter, out)?;
+                    // The key was written as `"name":`.
                     let field_name = &out[key_start + 1..out.len() - 2];
                     has_time |= field_name == TIME_FIELD.as_bytes();
                     has_tag |= field_name == TAG_FIELD.as_bytes();
@@ -106,6 +107,7 @@ impl NdjsonRows {
             out.extend_from_slice(tag);
             out.push(b',');
         }
+        // Remove the comma after the last field.
         if out.len() > start {
             out.pop();
         }

@@ -79,6 +79,7 @@ impl EventTime {
         let (seconds, nanos) = match (kind, bytes.len()) {
             (0, 8) => (read_big_endian(&bytes[..4]).cast_signed(), low_32_bits(read_big_endian(bytes))),
             (-1, 4) => (read_big_endian(bytes).cast_signed(), 0),
+            // The upper 30 bits are the nanoseconds, and the lower 34 the seconds.
             (-1, 8) => {
                 let nanos_and_seconds = read_big_endian(bytes);
                 ((nanos_and_seconds & ((1 << 34) - 1)).cast_signed(), low_32_bits(nanos_and_seconds >> 34))
@@ -88,6 +89,7 @@ impl EventTime {
             }
             _ => return None,
         };
+        // The unit is fixed here, so reject a time that `from_nanos` has read in another one.
         Self::from_nanos(i128::from(seconds) * NANOS_PER_SECOND + i128::from(nanos))
             .filter(|time| time.seconds == seconds)
     }
@@ -96,10 +98,12 @@ impl EventTime {
     /// range (1970 to 2106).
     pub(crate) fn pack(self, out: &mut Vec<u8>) {
         if let Ok(seconds) = u32::try_from(self.seconds) {
+            // The marker `fixext 8`, and the extension type.
             out.extend_from_slice(&[0xd7, 0]);
             out.extend_from_slice(&seconds.to_be_bytes());
             out.extend_from_slice(&self.nanos.to_be_bytes());
         } else {
+            // The marker `int 64`.
             out.push(0xd3);
             out.extend_from_slice(&self.seconds.to_be_bytes());
         }
@@ -119,6 +123,7 @@ impl TimeFormatter {
         if self.cached_text.is_empty() || time.seconds != self.seconds {
             self.cached_text.clear();
             time::write_rfc3339(time.seconds * 1_000_000, &mut self.cached_text);
+            // Remove the `Z`, which belongs after the fraction.
             self.cached_text.pop();
             self.seconds = time.seconds;
         }

@@ -59,6 +59,8 @@ impl Header {
             let size = size.iter().fold(0, |size, byte| size << 8 | usize::from(*byte));
             Some(Self { kind, length: 1 + width, size })
         };
+        // The markers are those of the table "Formats" in the specification. In a run of markers of one type, each
+        // doubles the width of the one before.
         match marker {
             0x00..=0x7f | 0xe0..=0xff => marker_only(Kind::FixInt(marker.cast_signed()), 0),
             0x80..=0x8f => marker_only(Kind::Map, low_bits(15)),
@@ -127,8 +129,8 @@ impl<'a> Decoder<'a> {
         let body = &encoded_value[header.length..];
         Ok(match header.kind {
             Kind::Nil => Item::Nil,
-            Kind::Bool(encoded_value) => Item::Bool(encoded_value),
-            Kind::FixInt(encoded_value) => Item::Signed(encoded_value.into()),
+            Kind::Bool(flag) => Item::Bool(flag),
+            Kind::FixInt(number) => Item::Signed(number.into()),
             Kind::Unsigned => Item::Unsigned(read_big_endian(body)),
             Kind::Signed => {
                 let unused_bits = 64 - 8 * body.len();

@@ -36,6 +36,7 @@ const INFINITE_DATE: u64 = 2_146_000_000;
 /// Whether a value is Debezium's placeholder for a long value that an update did not change.
 pub fn is_unavailable(value: Value) -> bool {
     match value {
+        // The limits of length only save work: no form of the placeholder is that long.
         Value::Text(text) if text.quoted().len() < 80 => {
             let text = text.decode();
             text == PLACEHOLDER || ENCODED_PLACEHOLDERS.contains(&&*text)
@@ -101,6 +102,7 @@ fn row_fields(schema: &Json, is_envelope: bool) -> impl Iterator<Item = &Json> {
     row.and_then(|row| row["fields"].as_array()).into_iter().flatten()
 }
 
+/// Returns the entry of a column in `logical_types`, or `None` if it needs none or its values cannot be described.
 fn logical_type(field: &Json) -> Option<Json> {
     let inner = |field: &Json| logical_type(field).unwrap_or_else(|| parse_type(field).0.into());
     // The values inside a struct or a map are not converted.
@@ -147,6 +149,7 @@ pub fn decode_decimal(column: &Json, json: &str) -> Option<String> {
     parse_type(column).1.write(value, &mut number).map(|()| number)
 }
 
+/// Returns the type of a column, as `Decoder::column_types` names it, and the encoding of its values.
 fn parse_type(field: &Json) -> (String, Encoding) {
     let parameter = |name: &str| {
         let value = &field["parameters"][name];
@@ -305,6 +308,8 @@ fn write_clock(units: i64, digits: u32, out: &mut String) {
     }
 }
 
+/// Writes `unscaled`, a big-endian two's complement integer, with `scale` digits after the point. Returns `None` if
+/// it is empty or exceeds the limits.
 fn write_decimal(unscaled: &[u8], scale: i64, out: &mut String) -> Option<()> {
     const CHUNK: u64 = 10_u64.pow(16);
 

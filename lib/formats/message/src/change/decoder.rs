@@ -20,7 +20,8 @@ pub enum Event<'a> {
         /// The message's key. Debezium's is a JSON object of the key columns, converted like a row.
         key: String,
     },
-    /// A record that changes no row: a logical decoding message, a bare mark, or the tombstone that follows a delete.
+    /// A record that changes no row: a logical decoding message, a message that only marks the start or the end of a
+    /// snapshot, or the tombstone that follows a delete.
     Ignored,
 }
 
@@ -145,6 +146,7 @@ impl Decoder {
         let schema = as_object(wrapper.get("schema"));
         self.read_schema(schema, false);
         let (mut row, unchanged) = convert_row(row, None, schema.map(|_| &self.encodings), &|_| true)?;
+        // `convert_row` has left out the columns with a placeholder. A plain row keeps them, so add them at its end.
         for name in unchanged {
             let separator = if row.len() > 2 { "," } else { "" };
             let field = format!("{separator}{}:\"{}\"", serde_json::Value::from(name), debezium::PLACEHOLDER);
@@ -153,6 +155,7 @@ impl Decoder {
         Ok(Some(row))
     }
 
+    /// Decodes a line. `plain_op` is the operation of a row that names none; without it, such a row gives `None`.
     fn decode_line<'a>(
         &mut self,
         line: &'a [u8],
@@ -182,17 +185,13 @@ impl Decoder {
             return Ok(Some(Event::Ignored));
         }
 
-        let event = if is_null {
+        if is_null {
             let key = self.convert_key(&fields.get("key").text().unwrap_or_default())?;
             return Ok(Some(Event::Tombstone { key }));
-        } else {
-            match value {
-                Some(value) => {
-                    self.decode_value(json_text(fields.get("value")), value, Some(&fields), plain_op)?
-                }
-                None => None,
-            }
-        };
+        }
+
+        let Some(value) = value else { return Ok(None) };
+        let event = self.decode_value(json_text(fields.get("value")), value, Some(&fields), plain_op)?;
         if matches!(&event, Some(Event::Row(change)) if change.op == Op::Delete) {
             self.deleting_partitions.insert(partition);
         }
@@ -211,6 +210,8 @@ impl Decoder {
         &self.logical_types
     }
 
+    /// Decodes an envelope or a flattened change, either of which may be the `payload` next to a `schema`. `value`
+    /// has the fields of `json`, and `message` those of the message around it, if there is one.
     fn decode_value<'a>(
         &mut self,
         json: &'a str,
@@ -228,7 +229,8 @@ impl Decoder {
         };
 
         let Some(change) = envelope.parse_envelope(&[]) else {
-            // A plain row may have just the columns schema and payload.
+            // Without an envelope, this is a row. If its fields `schema` and `payload` are not Kafka Connect's
+            // wrapper, they are the row's own columns.
             let (row, schema, op) = match wrapped_row {
                 None if has_payload => (json, None, None),
                 row => (row.unwrap_or(json), schema, flattened::parse_op(&envelope)),
@@ -255,6 +257,7 @@ impl Decoder {
                     !self.last_table.is_empty() && !table.is_empty() && table != self.last_table;
                 let is_marked =
                     !matches!(source.get("partition"), Value::Missing | Value::Null | Value::Bool(false));
+                // MySQL names a partition `TABLE#P#PARTITION`.
                 let is_partition = change.is_native && (is_other_table || is_marked || table.contains("#P#"));
                 return Ok(Some(Event::Truncate(Truncate {
                     table: table.into_owned(),
@@ -331,6 +334,8 @@ impl Decoder {
         }
     }
 
+    /// Sets the converted rows and the unchanged columns of `out`. Also remembers a delete, so that the insert that
+    /// completes a key change gets the old key in `before`.
     fn convert_debezium(
         &mut self,
         change: &Change,
@@ -365,7 +370,8 @@ impl Decoder {
                 .and_then(|message| message.header(super::OLD_KEY_HEADER))
                 .map(|key| self.convert_key(&key))
                 .transpose()?;
-            // Offsets of different partitions tie, but a message of a key change has the header.
+            // Without that header, a delete at the same position is the first half. Kafka offsets are no evidence of
+            // that, because those of different partitions compare as equal.
             let deleted_row = last_delete.filter(|(_, position)| {
                 position.compare(&out.position).is_eq() && !position.is_message_offset()
             });
@@ -410,7 +416,8 @@ fn convert_row(
         if is_unavailable(value) {
             let old_fields = old_fields.get_or_insert_with(|| ObjectFields::parse(old_row?.as_bytes()));
             value = old_fields.as_ref().map_or(Value::Missing, |fields| fields.get(&name));
-            // A value that is stored out of line is not null, so null only stands in for a column outside the key.
+            // The placeholder stands for a long value, which cannot have been null. So a null in the old row only
+            // means that this row has no more than the key.
             if matches!(value, Value::Missing | Value::Null) || is_unavailable(value) {
                 return unchanged.push(name.into_owned());
             }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use super::{ObjectFields, json_text};
 
+const MICROS_PER_MINUTE: i64 = 60_000_000;
+
 /// The start of the origin under which a Kafka offset stands in for a GTID.
 const PARTITION_ORIGIN: &str = "partition";
 
@@ -48,7 +50,7 @@ impl Position {
 
     /// Whether this position is before `other` in the log, although its time is more than a minute later.
     pub fn is_rewound_from(&self, other: &Self) -> bool {
-        let is_much_later = |(own, other): (i64, i64)| own.saturating_sub(other) > 60_000_000;
+        let is_much_later = |(own, other): (i64, i64)| own.saturating_sub(other) > MICROS_PER_MINUTE;
         self.compare(other).is_lt() && self.time_us.zip(other.time_us).is_some_and(is_much_later)
     }
 
@@ -156,7 +158,10 @@ fn parse_gtid(text: &str) -> Option<(String, u64)> {
     let is_valid = !origin.is_empty()
         && origin.len() <= 80
         && origin.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b':' | b'_'));
-    Some((origin.to_owned(), number.parse().ok().filter(|_| is_valid)?))
+    if !is_valid {
+        return None;
+    }
+    Some((origin.to_owned(), number.parse().ok()?))
 }
 
 impl fmt::Display for Position {

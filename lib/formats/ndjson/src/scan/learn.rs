@@ -16,12 +16,14 @@ impl Scanner<'_> {
     pub(super) fn learn_edge(mut self, root: &PathNode, cache: &mut ShapeCache, state: u32) -> Option<()> {
         let start = self.pos;
         let mut position = cache.position_to_extend(state)?;
+        // An edge ends with the line at the latest, so hide all later bytes from the scanner.
         let limit = self.bytes.len().min(start + MAX_EDGE_BYTES);
-        self.bytes = &self.bytes
-            [..memchr::memchr(b'\n', &self.bytes[start..limit]).map_or(limit, |length| start + length)];
+        let end = memchr::memchr(b'\n', &self.bytes[start..limit]).map_or(limit, |length| start + length);
+        self.bytes = &self.bytes[..end];
 
         let mut keys = Vec::new();
         let mut stale_slots = Vec::new();
+        // After a string, the edge starts with the closing quote.
         self.pos += usize::from(position.is_in_string);
 
         let (kind, slot) = self.scan_to_value(root, &mut position, &mut keys, &mut stale_slots)?;
@@ -41,7 +43,11 @@ impl Scanner<'_> {
         cache.add_edge(state, edge, position)
     }
 
-    /// Scans brackets, commas and keys. Returns the kind of the value after them, and its slot.
+    /// Scans brackets, commas and keys. Returns the kind of the value after them, and its slot; `None` if they are
+    /// invalid or need the general scanner.
+    ///
+    /// Moves `position` along, and adds the depth and name of each key to `keys`, and the slots below it to
+    /// `stale_slots`.
     fn scan_to_value(
         &mut self,
         root: &PathNode,
@@ -70,14 +76,21 @@ impl Scanner<'_> {
                 continue;
             }
 
-            (!needs_comma || self.consume_if(b',')).then_some(())?;
+            if needs_comma && !self.consume_if(b',') {
+                return None;
+            }
+
             self.skip_whitespace();
             let mut child = None;
             if closer == b'}' {
                 let start = self.pos + 1;
-                self.consume_if(b'"').then(|| self.scan_string().ok())??;
+                if !self.consume_if(b'"') {
+                    return None;
+                }
+                self.scan_string().ok()?;
                 let name = unescape(&self.text[start..self.pos - 1]);
                 self.expect_colon().ok()?;
+                // A key can be selected only if `path` leads from the root all the way to this object.
                 if path.len() + 1 == closers.len() {
                     let node = path.iter().fold(root, |node, index| &node.children[*index]);
                     child = node.children.iter().enumerate().find(|(_, child)| child.name == name);

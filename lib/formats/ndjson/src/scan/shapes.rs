@@ -29,6 +29,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Matches an object whose keys are some of `keys`, in their order, and passes each key's value to `visit`.
+    /// An absent key has [`Value::Missing`]. Returns false if the object does not match, or if `visit` returns false.
     #[inline]
     pub(crate) fn match_keys(
         mut self,
@@ -79,12 +80,13 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// A way through the state machine of a [`ShapeCache`].
+/// The progress of one line through the state machine of a [`ShapeCache`].
 #[derive(Clone, Copy)]
 struct Walk {
     pos: usize,
     state: u32,
-    /// These two differ once a key's bit has occurred twice.
+    /// The bitwise or and the sum of the `key_bits` of the edges so far. They differ once a bit has occurred twice,
+    /// which means that the line may have a duplicate key.
     key_union: u64,
     key_sum: u64,
 }
@@ -116,6 +118,8 @@ impl Walk {
         let mut padded = [0; BLOCK_BYTES];
         let Self { mut state, mut key_union, mut key_sum, .. } = *self;
         let mut is_done = false;
+        // `index` is the next edge to try, so `continue` tries the alternative, and a match goes on to the edge's
+        // target. The loop ends where there is no such edge.
         while let Some(edge) = edges.get(index as usize) {
             index = edge.alternative;
             if !edge.literal.matches_block(instructions, first_block(rest, &mut padded))
@@ -137,7 +141,8 @@ impl Walk {
                     content = &content[BLOCK_BYTES..];
                 };
 
-                // The next edge waits for this end, and the mask of quotes is ready first.
+                // The string is simple if its first special byte, the lowest bit of `specials`, is a quote. Its end is
+                // then taken from `quotes`, because the processor has that mask sooner and the next edge waits for it.
                 let has_escapes = quotes & specials & specials.wrapping_neg() == 0;
                 rest = if has_escapes {
                     let start = text.len() - content.len() + specials.trailing_zeros() as usize;
@@ -249,16 +254,19 @@ pub(super) fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
                 + 5 * usize::from(chunk.starts_with(b"false"));
             return (length > 0).then_some(start + length);
         }
+        // Clear the bit of the minus sign.
         mask -= 1;
         first_digit = 1;
     }
 
     let mut length = mask.trailing_zeros() as usize;
+    // JSON allows no leading zero.
     if chunk[first_digit] == b'0' && length > first_digit + 1 {
         return None;
     }
     if *chunk.get(length)? == b'.' {
         let point = length;
+        // The fraction ends at the next byte after the point that is not a digit.
         length = (mask & (mask - 1)).trailing_zeros() as usize;
         if length == point + 1 {
             return None;

@@ -14,6 +14,8 @@ const PLOT_HEIGHT: f64 = 380.0;
 const MAX_CATEGORIES: usize = 100;
 /// The length below which a bar gets its value as a label.
 const MIN_READABLE_PIXELS: f64 = 12.0;
+/// The interval that a lone bar on a time axis stands for: an hour, in microseconds.
+const DEFAULT_INTERVAL_US: f64 = 3.6e9;
 /// The minimum row height of a horizontal bar, in pixels.
 const ROW_HEIGHT: f64 = 26.0;
 
@@ -128,7 +130,7 @@ fn draw_time_bars(frame: &mut Frame, groups: &[BarGroup], names: &[&str], y_scal
         .map(|[earlier, later]| later - earlier)
         .filter(|gap| *gap > 0.0)
         .fold(f64::MAX, f64::min);
-    let interval = if shortest_interval >= f64::MAX { 3.6e9 } else { shortest_interval };
+    let interval = if shortest_interval >= f64::MAX { DEFAULT_INTERVAL_US } else { shortest_interval };
     let x_scale =
         Scale { min: min - interval / 2.0, max: max + interval / 2.0, start: frame.left, end: frame.right };
     let group_width = (x_scale.position(min + interval) - x_scale.position(min)).min(120.0);

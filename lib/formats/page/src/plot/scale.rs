@@ -193,7 +193,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
     let start = start as i64;
     let end = end as i64;
     let min_step = (end - start) / i64::try_from(max_ticks.max(1)).unwrap_or(1);
-    let day_intervals_secs = [1, 2, 7, 14].map(|day_intervals_secs| day_intervals_secs * 86_400);
+    let day_intervals_secs = [1, 2, 7, 14].map(|days| days * 86_400);
     let fixed_steps = TICK_INTERVALS_SECS
         .into_iter()
         .chain([12 * 3600])
@@ -213,6 +213,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
             tick_time += step;
         }
 
+        // The labels are cut from `YYYY-MM-DDTHH:MM:SS`: the time above the date, or else `MM-DD` above the year.
         let time_of_day_range = if step < 60 * SECOND_US { 11..19 } else { 11..16 };
         return label_time_ticks(
             &tick_times,
@@ -227,6 +228,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
         );
     }
 
+    // Longer steps are whole months, which differ in length.
     let step_months = (min_step / (30 * time::MICROS_PER_DAY)).max(1);
     let step_months = [1, 3, 6, 12, 24, 60, 120, 240, 600, 1200, 6000]
         .into_iter()
@@ -235,14 +237,15 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
     let mut start_timestamp = String::new();
     time::write_rfc3339(start, &mut start_timestamp);
 
+    // Months are counted from January of the year 0.
     let first_month = start_timestamp[..4].parse::<i64>().unwrap_or(1970) * 12 / step_months * step_months;
     for month in (first_month..first_month + 12 * 10_000).step_by(usize::try_from(step_months).unwrap_or(1)) {
-        let Some(day_intervals_secs) =
+        let Some(days) =
             time::parse_days(&format!("{:04}-{:02}-01", month / 12, month % 12 + 1))
         else {
             break;
         };
-        let tick_time = i64::from(day_intervals_secs) * time::MICROS_PER_DAY;
+        let tick_time = i64::from(days) * time::MICROS_PER_DAY;
         if tick_time > end {
             break;
         }
@@ -253,7 +256,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
 
     label_time_ticks(
         &tick_times,
-        |start_timestamp| start_timestamp[..if step_months < 12 { 7 } else { 4 }].to_owned(),
+        |text| text[..if step_months < 12 { 7 } else { 4 }].to_owned(),
         |_| String::new(),
     )
 }

@@ -55,7 +55,9 @@ impl Bundle {
         }
     }
 
-    /// Goes by content, not by label: Microsoft's CA labels a PKCS #7 bundle `CERTIFICATE`.
+    /// Adds the certificates of a block, or counts it as damaged. A distrusted certificate is left out.
+    ///
+    /// The content decides the format, not the label: Microsoft's CA labels a PKCS #7 bundle `CERTIFICATE`.
     fn add(&mut self, block: &Block) {
         if is_distrusted(&block.der) {
             return;
@@ -114,6 +116,7 @@ fn pkcs7_certificates(der: &[u8]) -> Option<&[u8]> {
 
 /// Whether the trust settings after OpenSSL's `TRUSTED CERTIFICATE` reject it for servers, or for every purpose.
 fn is_distrusted(der: &[u8]) -> bool {
+    // The object identifiers `serverAuth` and `anyExtendedKeyUsage`, in DER.
     const PURPOSES: [&[u8]; 2] = [&[0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x55, 29, 37, 0]];
     let Some((_, settings)) = elements(der).nth(1) else { return false };
     let rejected = fields(settings).find(|(_, encoded)| is_context_0(encoded));

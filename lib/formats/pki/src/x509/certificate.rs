@@ -110,6 +110,7 @@ impl Certificate {
 
     /// Whether `issuer` has the issuer's name, and the signature is its own or cannot be verified with ring.
     pub(crate) fn may_be_issued_by(&self, issuer: &Self) -> bool {
+        // ring rejects every signature of an RSA key this short, valid or not.
         let has_short_key = issuer
             .key_type
             .strip_prefix("rsa-")

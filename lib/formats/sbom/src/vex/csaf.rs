@@ -79,8 +79,9 @@ fn reasons_by_id(vulnerability: &Value) -> HashMap<&str, (usize, String)> {
     let mut reasons = HashMap::new();
     for (index, (entry, reason)) in entries.enumerate() {
         let ids = array_field(entry, "product_ids").iter().chain(array_field(entry, "group_ids"));
-        for (id, reason) in ids.filter_map(Value::as_str).zip(std::iter::repeat(reason).flatten()) {
-            reasons.insert(id, (index, reason));
+        let Some(reason) = reason else { continue };
+        for id in ids.filter_map(Value::as_str) {
+            reasons.insert(id, (index, reason.clone()));
         }
     }
 

@@ -169,6 +169,7 @@ impl Kind {
             Self::Json => {
                 let start = out.len();
                 typed_json::write::json(cell, out);
+                // Invalid JSON is written as a string, so it starts with a quote.
                 if out[start] != cell[0] {
                     return Err(Mismatch::Type("JSON"));
                 }

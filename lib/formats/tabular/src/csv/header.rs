@@ -38,20 +38,24 @@ fn count_leading_comments(rows: &[Row]) -> usize {
     };
 
     let is_name = |value: &str| Class::of(value) == Class::Text && !super::cell::is_null(value.as_bytes());
-    // Units under a header leave out the columns of text.
+    // A header has a name for each column. A row of units has fewer values than the header above it, because columns
+    // of text have no unit.
     let has_names = next.values().count() >= last.values().count().min(next.cells.len())
         && next.values().all(|(_, value)| is_name(value));
     let is_prose = last.has_comment_mark && last.has_leading_space && !next.has_leading_space;
 
     if has_names && (is_prose || next.values().any(|(index, _)| is_typed(index))) {
+        // The first row without `#` is the header.
         count
     } else if last.cells.len() == next.cells.len() && rows[..count].iter().all(|row| row.has_comment_mark) {
+        // The last row with `#` is the header.
         count - 1
     } else {
         0
     }
 }
 
+/// Returns the index of the header: the first row that is neither a comment nor a title above the table.
 fn find_below_comments(rows: &[Row]) -> Result<usize, Error> {
     let median = |measure: fn(&Row) -> usize| {
         let mut measures: Vec<usize> = rows.iter().take(4 * MAX_TITLE_ROWS).map(measure).collect();

@@ -85,6 +85,7 @@ impl CsvOptions {
 pub(crate) fn is_table(text: &[u8], is_complete: bool) -> bool {
     let mut sample = Sample { text, is_complete, start: 0, first_line: 1, quote: None };
     let is_name = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "_-.".contains(c));
+    // A line such as `sep=;` settles it.
     sample.take_separator_line().is_some()
         || sample.detect_dialect().is_some_and(|dialect| {
             match &sample.rows(dialect).take(2).collect::<Vec<_>>()[..] {

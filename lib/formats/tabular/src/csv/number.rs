@@ -70,7 +70,11 @@ fn append(text: &[u8], mark: DecimalMark, out: &mut Vec<u8>) -> Option<Notation>
 
     let (fraction, rest) = match (rest, mark) {
         ([b'.', rest @ ..], DecimalMark::Point) | ([b',', rest @ ..], DecimalMark::Comma) => {
-            Some(split_digits(rest)).filter(|(fraction, _)| !fraction.is_empty())?
+            let (fraction, rest) = split_digits(rest);
+            if fraction.is_empty() {
+                return None;
+            }
+            (fraction, rest)
         }
         _ if integer_digits == 0 => return None,
         _ => (&[][..], rest),
@@ -80,6 +84,7 @@ fn append(text: &[u8], mark: DecimalMark, out: &mut Vec<u8>) -> Option<Notation>
         out.extend_from_slice(fraction);
     }
 
+    // An exponent is bare if it has no sign, as in the code `12E3`. It must be in the range of a double.
     let has_bare_exponent = match rest {
         [] => false,
         [b'e' | b'E', exponent @ ..] => {
@@ -123,7 +128,9 @@ fn append_integer<'a>(text: &'a [u8], mark: DecimalMark, out: &mut Vec<u8>) -> O
         let group;
         (group, rest) = split_digits(after_mark);
         let is_indian = group.len() == 2 && group_mark == "," && group_digits != 3 && first_group.len() < 3;
-        (group.len() == 3 || is_indian).then_some(())?;
+        if group.len() != 3 && !is_indian {
+            return None;
+        }
         group_digits = group.len();
         out.extend_from_slice(group);
     }

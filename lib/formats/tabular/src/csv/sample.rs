@@ -11,6 +11,7 @@ use super::split::{Dialect, Field};
 /// likely to be part of a value.
 const SEPARATORS: [u8; 4] = *b"\t;|,";
 
+/// The number of records from which the dialect is detected.
 const DIALECT_RECORDS: usize = 500;
 
 /// A record of the sample that has at least one value.
@@ -184,7 +185,7 @@ impl<'a> Sample<'a> {
     }
 
     /// Rates a dialect; less is better. The rating is the share of records that differ from the usual number
-    /// of fields, then that number.
+    /// of fields, in thousandths, then that number. Returns `None` if the dialect does not make the text a table.
     fn fit(self, dialect: Dialect) -> Option<(usize, Reverse<usize>)> {
         let width = |row: Row| if row.is_malformed { 0 } else { row.cells.len() };
         let mut rows: Vec<Row> = self.rows(dialect).take(DIALECT_RECORDS).collect();

@@ -153,6 +153,7 @@ impl RowWriter {
             out.resize(out.len() + record.inner_line_breaks, b'\n');
         }
 
+        // Hold back a row that looks like totals. The next row releases it; if none follows, `finish` decides.
         if !record.is_malformed && header::is_total_label(&text[fields[0].start..fields[0].end]) {
             let cells: Vec<_> =
                 fields.iter().map(|field| String::from_utf8_lossy(&text[field.start..field.end])).collect();
@@ -232,6 +233,7 @@ impl RowWriter {
                 Kind::Date { has_time, .. }
                     if field.is_plain && is_iso(cell, has_time, &mut column.timestamps) =>
                 {
+                    // A space may separate date and time, so write a `T` after the quote and `YYYY-MM-DD`.
                     let date_end = out.len() + 11;
                     copy_string(text, field, out);
                     if has_time {

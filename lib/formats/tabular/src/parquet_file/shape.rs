@@ -163,6 +163,7 @@ impl Node {
     /// Appends the next value. Returns `None` if the columns contradict each other or their types.
     pub(super) fn write(&self, leaves: &mut [Leaf], out: &mut Vec<u8>) -> Option<()> {
         let first = self.leaves.start;
+        // Any column below the value shows whether it exists. A struct without columns is always null.
         let definition = leaves.get(self.leaves.clone())?.first().map_or(-1, Leaf::definition);
         let mut write_absent = |text: &[u8]| {
             out.extend_from_slice(text);

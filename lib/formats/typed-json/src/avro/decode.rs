@@ -32,6 +32,7 @@ pub fn read_long(input: &mut &[u8]) -> Result<i64, ValueError> {
     for shift in (0..64).step_by(7) {
         let byte = take(input, 1)?[0];
         value |= u64::from(byte & 0x7f) << shift;
+        // A clear high bit ends the integer. The tenth byte has room for one bit only.
         if byte < 0x80 && (shift < 63 || byte < 2) {
             return Ok((value >> 1).cast_signed() ^ -(value & 1).cast_signed());
         }

@@ -135,8 +135,14 @@ impl Encoder<'_> {
 
     /// Writes the default of a field, which has the physical type: a date is a number, and bytes are code points.
     fn default(&mut self, id: TypeId, default: &Json, depth: usize) -> Option<()> {
-        self.attempts_left =
-            self.attempts_left.checked_sub(usize::from(default.is_object())).filter(|_| depth < MAX_DEPTH)?;
+        if depth >= MAX_DEPTH {
+            return None;
+        }
+        // Each object costs an attempt, because the defaults of records may contain each other.
+        if default.is_object() {
+            self.attempts_left = self.attempts_left.checked_sub(1)?;
+        }
+
         let code_points =
             |json: &Json| json.as_str()?.chars().map(|c| u8::try_from(c).ok()).collect::<Option<Vec<u8>>>();
         let fits = |written: Option<()>| written.ok_or_else(|| ValueError::new(""));
@@ -276,12 +282,14 @@ fn to_bytes(value: Value, meaning: BytesMeaning, size: Option<usize>) -> Option<
         BytesMeaning::Plain => parse::bytes(&value.text()?),
         BytesMeaning::Decimal { precision, scale } => {
             let decimal = Decimal::parse(&parse::scalar(value)?)?.with_scale(scale)?;
-            (i64::try_from(decimal.precision()).ok()? <= precision).then_some(())?;
+            if i64::try_from(decimal.precision()).ok()? > precision {
+                return None;
+            }
+
+            // A type of a fixed size is padded by extending the sign.
             let unscaled = decimal.unscaled_bytes();
-            let mut bytes = vec![
-                if unscaled[0] >= 0x80 { 0xff } else { 0 };
-                size.unwrap_or_default().saturating_sub(unscaled.len())
-            ];
+            let sign_byte = if unscaled[0] >= 0x80 { 0xff } else { 0 };
+            let mut bytes = vec![sign_byte; size.unwrap_or_default().saturating_sub(unscaled.len())];
             bytes.extend(unscaled);
             Some(bytes)
         }

@@ -160,7 +160,10 @@ impl Schema {
         let Type::Union(branches) = &self.types[id] else { return &self.types[id] };
         let mut others =
             branches.iter().map(|id| &self.types[*id]).filter(|branch| !matches!(branch, Type::Null));
-        others.next().filter(|_| others.next().is_none()).unwrap_or(&self.types[id])
+        match (others.next(), others.next()) {
+            (Some(only_branch), None) => only_branch,
+            _ => &self.types[id],
+        }
     }
 
     fn column_type(&self, id: TypeId, expansion: &mut Expansion<*const Record>) -> ColumnType {
@@ -258,9 +261,10 @@ impl Compiler {
         let name = json["name"].as_str().ok_or_else(|| format!("a {kind} has no name"))?;
         let name = full_name(name, json["namespace"].as_str().unwrap_or(namespace));
         let list = |key: &str| json[key].as_array().ok_or_else(|| format!("{name} has no {key}"));
-        let id = self.add(Type::Record(Record::default()));
 
-        // Two references may both contain the definition of a third type.
+        // Register the name with a placeholder first, so that the type's own fields can refer to it. A name that is
+        // defined already is no error: two references may both contain the definition of a third type.
+        let id = self.add(Type::Record(Record::default()));
         self.named_types.insert(name.clone(), id);
         self.types[id] = match kind {
             "enum" => {

@@ -56,6 +56,7 @@ impl<'n> ResolvedDocument<'n> {
     /// the first wins.
     fn entries_by_precedence(&self, map: &'n Node) -> impl Iterator<Item = (&'n str, &'n Node)> {
         let mut entries = self.resolve_alias(map).entries().iter();
+        // A stack of the mappings that are still to be read, each with its anchor ID, or 0 if it has none.
         let mut pending = Vec::<(usize, Iter<_>)>::new();
         let mut visited_anchors = HashSet::new();
 
@@ -76,6 +77,8 @@ impl<'n> ResolvedDocument<'n> {
                     return Some((key, value));
                 }
 
+                // The merged mappings come next, and then the rest of this one. The value is one mapping or a list of
+                // them: a mapping has no items, and a list no entries.
                 pending.push((0, std::mem::take(&mut entries)));
                 let sources = value.items().iter().rev().map(|item| self.resolve_alias(item)).chain([value]);
                 pending.extend(sources.map(|source| (source.anchor_id, source.entries().iter())));

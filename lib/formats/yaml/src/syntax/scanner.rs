@@ -8,6 +8,7 @@ use std::ops::Range;
 /// Receives a byte range and its replacement, in text order. `None` stops the scan.
 type Replace<'a> = &'a mut dyn FnMut(Range<usize>, &str) -> Option<()>;
 
+/// Calls `replace` with each edit that makes the text strict YAML 1.2. Returns `None` if `replace` stopped the scan.
 pub(crate) fn scan(text: &str, replace: Replace) -> Option<()> {
     let mut scanner = Scanner {
         text,
@@ -70,6 +71,7 @@ impl Scanner<'_> {
         }
     }
 
+    /// Replaces the next `length` bytes and moves past them. A length of 0 inserts the text.
     fn replace_next(&mut self, length: usize, replacement: &str) -> Option<()> {
         self.offset += length;
         (self.replace)(self.offset - length..self.offset, replacement)
@@ -102,6 +104,7 @@ impl Scanner<'_> {
         if is_blank(byte) {
             self.offset += 1;
         } else if byte == b'#' {
+            // Strict YAML requires whitespace before a comment.
             if self.column() > 0 && !is_blank(self.text.as_bytes()[self.offset - 1]) {
                 self.replace_next(0, " ")?;
             }
@@ -217,10 +220,13 @@ impl Scanner<'_> {
             self.skip_while(|byte| byte == b' ');
             let column = self.column();
 
-            if !is_break(self.peek(0))
-                && (column < *indent.get_or_insert(column.max(self.content_column()))
-                    || self.is_at_document_marker())
-            {
+            if is_break(self.peek(0)) {
+                continue;
+            }
+
+            // Unless the header gives the indentation, the first line that is not empty sets it.
+            let content_indent = *indent.get_or_insert(column.max(self.content_column()));
+            if column < content_indent || self.is_at_document_marker() {
                 return Some(());
             }
         }

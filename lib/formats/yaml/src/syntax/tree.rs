@@ -53,6 +53,7 @@ impl Tree {
                 tree,
             }
             .build();
+            // An `Err` lets `events::parse` try again with the text rewritten as strict YAML.
             if tree.error.is_none() { Ok(tree) } else { Err(Box::new(tree)) }
         });
         result.unwrap_or_else(|tree| *tree)
