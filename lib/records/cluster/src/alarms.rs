@@ -7,17 +7,18 @@
 pub struct Alarm {
     /// The name of the check.
     pub check: &'static str,
-    /// The area that must be read before its problem can end, if it is not the one that shows it.
+    /// The area of the status report, such as `rollouts`, that a run must read before the problem can end. `None` means
+    /// the area in which the finding appears.
     pub area: Option<&'static str>,
-    /// The runs that must see it.
+    /// The number of runs that must see the problem before it alarms.
     pub delay: Delay,
-    /// The checks of which a failure, anywhere, explains it.
+    /// The checks whose failure explains this problem, on whichever host they fail.
     pub causes: &'static [&'static str],
     /// The other problems that a failure of it explains.
     pub effects: Effects,
     /// Whether it is at most a warning.
     pub is_minor: bool,
-    /// Whether it stays critical while it lasts, although it is a warning in between.
+    /// Whether the problem alternates between failure and warning. Its alarm then stays critical during the warnings.
     pub is_recurring: bool,
 }
 
@@ -82,17 +83,17 @@ alarms! {
     NODE_READY = "node-ready" { effects: Effects::Host }
     /// Any node that is down takes a pod of the network with it.
     CALICO_READY = "calico-ready" { causes: &[NODE_READY.check], is_minor: true }
-    /// It may take a DNS pod too.
+    /// A node that is down may take a DNS pod with it.
     COREDNS_READY = "coredns-ready" { causes: &[NODE_READY.check], is_minor: true }
     /// An API server is not ready.
     API_READY = "api-ready" { effects: Effects::UnknownsOfHost }
     /// The API does not respond at all.
     NODES_NOT_CHECKED = "nodes-not-checked" { effects: Effects::Areas(&["rollouts"]) }
-    /// The leases are read with the workloads.
+    /// A component has no leader. Its lease is read with the workloads, in the area `rollouts`.
     NO_LEADER = "no-leader" { area: Some("rollouts") }
-    /// Any restart of a component brings this along.
+    /// Any restart of a component causes this finding for a while, so its alarm comes late.
     COMPONENT = "component" { delay: Delay::Runs(12) }
-    /// Any outage of the API brings this along.
+    /// Any outage of the API causes this finding for a while, so its alarm comes late.
     POD_NETWORK_NOT_CHECKED = "pod-network-not-checked" { delay: Delay::Runs(12) }
     /// A member of etcd does not respond.
     UNREACHABLE = "unreachable" { effects: Effects::HostExceptNode }
@@ -100,7 +101,7 @@ alarms! {
     QUORUM = "quorum" { causes: &[NODE_READY.check, UNREACHABLE.check], effects: Effects::Areas(&["etcd", "nodes", "rollouts"]) }
     /// etcd has had elections.
     LEADER_CHANGES = "leader-changes" { delay: Delay::OnlyFailures(2) }
-    /// A backup has been retried for minutes before it fails.
+    /// A backup has failed. It was retried for minutes before that, so one run is enough.
     BACKUP = "backup" { delay: Delay::OnlyFailures(1) }
     /// The backup of a claim has been retried too.
     VOLUME_BACKUP = "volume-backup" { causes: &[NODE_READY.check] }

@@ -163,11 +163,13 @@ impl Thresholds {
     pub fn from_device(name: &str, numbers: [Option<f64>; 6]) -> Option<Self> {
         let mut numbers = numbers.map(|number| number.filter(|number| !is_placeholder(name, *number)));
         let (lower, upper) = numbers.split_at_mut(3);
+
+        // Devices write zero for a limit that does not exist.
         for limit in upper.iter_mut() {
             *limit = limit.filter(|limit| *limit != 0.0);
         }
 
-        // Zero is a real limit only below a temperature's upper one.
+        // A lower limit of zero is real only for a temperature that has an upper limit too.
         if !name.ends_with("_celsius") || upper.iter().all(Option::is_none) {
             for limit in lower.iter_mut() {
                 *limit = limit.filter(|limit| *limit != 0.0);

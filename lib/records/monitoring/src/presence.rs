@@ -90,7 +90,9 @@ impl KnownParts {
         let kinds: BTreeSet<_> = seen.listed.values().map(|part| &part.kind).collect();
         let collections: BTreeSet<_> = seen.listed.keys().filter_map(|id| collection_of(id)).collect();
 
-        // A scrape of other groups omits a whole kind. A partial scrape may still have read the part's collection.
+        // A part that is not listed is missing only if the scrape would have listed it. Either the scrape is complete
+        // and has other parts of that kind, since one that was limited to other metrics has none. Or it has read the
+        // part's collection, and the part is not among the items that it could not read.
         let was_covered = |id: &str, kind: &String| {
             let is_missed = |path: &str| id.starts_with(path.split('?').next().unwrap_or(path));
             scrape.complete && kinds.contains(kind)
@@ -99,20 +101,17 @@ impl KnownParts {
                     && !scrape.missed.iter().any(|missed| is_missed(&missed.id))
         };
         let presences = known.iter_mut().map(|(id, part)| {
+            // `None` means that this scrape does not show whether the part is there.
             let is_missing = match seen.listed.get(id) {
                 Some(listed) if !listed.is_missing => Some(false),
                 // Most BMCs see neither drives nor fans while the machine is off.
                 _ if seen.is_powered_off => None,
                 Some(_) => Some(true),
-                None => {
-                    if was_covered(id, &part.kind) {
-                        Some(true)
-                    } else {
-                        None
-                    }
-                }
+                None if was_covered(id, &part.kind) => Some(true),
+                None => None,
             };
 
+            // A missing part stays missing until a scrape lists it again.
             let is_missing = is_missing.or(part.is_missing.then_some(true));
             let has_returned = part.is_missing && is_missing == Some(false);
             part.is_missing = is_missing == Some(true);

@@ -60,8 +60,8 @@ impl SourceColumns {
         self.former_keys.iter().any(is_same) && !is_same(&self.key)
     }
 
-    /// Whether a copy has a former key, and the present one has further columns. Its plain rows could then replace each
-    /// other by accident.
+    /// Whether `copy_key`, the key of a copy of the table, is a former key that the table has since extended by further
+    /// columns. Different rows of the table could then replace each other in the copy.
     pub fn has_outgrown(&self, copy_key: &[String]) -> bool {
         self.is_former_key(copy_key) && contains(&self.key, copy_key)
     }

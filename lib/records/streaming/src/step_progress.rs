@@ -46,7 +46,8 @@ pub struct DroppedRows {
 }
 
 impl DroppedRows {
-    /// The header that names who has kept a row, and where: `GROUP TOPIC`. Several steps may share that topic.
+    /// The header of a dropped row that is stored in a topic: `GROUP TOPIC`, the consumer group of the step that
+    /// dropped it, and that topic. Several steps may share the topic.
     pub const STEP_HEADER: &[u8] = b"bareplane.step";
 
     /// Counts a row.
