@@ -1,6 +1,10 @@
 //! Presents launch templates, groups and their instances as named objects for plan, apply and undo.
 //!
 //! The names are `template/NAME`, `group/NAME`, and `machines/NAME` for the instances of a group.
+//!
+//! A template or a group is an object with `image` and `version`. A group also has `override_images` if it launches
+//! some instance types from other images. The object of the instances has `images`, the list of those that they run,
+//! and `refreshing` during an instance refresh.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
@@ -164,6 +168,7 @@ impl ObjectServer for Fleet {
         })
     }
 
+    /// Does nothing, like `remove`: all changes go through `apply_batch`.
     fn write(&mut self, _name: &str, _object: &Value) -> cli::Result<()> {
         Ok(())
     }

@@ -119,6 +119,7 @@ impl Checker<'_> {
         }
 
         if record.state == BaseState::Stale {
+            // A different base is not always a newer one: its tag may have been moved back, or a mirror may lag.
             let used_at = used_base
                 .as_ref()
                 .map_or_else(|| layer_created_at(image, image_source, current_base.layers.len()), created_at);

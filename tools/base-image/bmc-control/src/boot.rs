@@ -11,10 +11,10 @@ use crate::power::{self, Switch};
 use crate::resources::PowerState;
 use crate::server::Server;
 
-/// The time for each of the boot device, the drives and the power after a failure.
+/// The time limit for restoring the boot device, the drives or the power after a failure. Each gets its own.
 const RESTORE_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The last part of the system that may have changed.
+/// How far a boot has come. It changes the parts of the system in this order, so all up to this one may have changed.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Media,
@@ -75,7 +75,8 @@ impl<'a> Boot<'a> {
         self.switch_on.apply(server)
     }
 
-    /// Returns false if the server's state forbids it. A server without a system never leaves its self-test.
+    /// Makes the virtual CD the boot device. Returns false if the server's state forbids that, as during its self-test.
+    /// Waiting would not help, because a server without a system never leaves the self-test: it must be switched off.
     fn choose_cd(&self, server: &Server) -> Result<bool> {
         match self.device.choose_cd(server)? {
             Ok(()) => Ok(true),
@@ -84,7 +85,8 @@ impl<'a> Boot<'a> {
         }
     }
 
-    /// A server that was on is switched on last, so that it boots its own disk.
+    /// Puts back what may have changed up to `stage`. A server that was on is switched on last, so that it boots its
+    /// own disk.
     fn restore(&self, server: &Server, stage: Stage) {
         let was_off = matches!(self.found_power, PowerState::Off | PowerState::PoweringOff);
         if stage == Stage::Power && was_off {

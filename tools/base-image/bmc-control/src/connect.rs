@@ -25,7 +25,7 @@ pub(crate) struct Scope<'a> {
 }
 
 impl Scope<'_> {
-    /// Waits a moment. Fails with `state` if the time is up.
+    /// Waits for one poll interval. If the time is up, fails with `state`, a description of what is still wrong.
     pub(crate) fn pause(self, state: &str) -> Result<()> {
         self.pause_for(POLL_INTERVAL, state)
     }
@@ -141,6 +141,7 @@ impl Controller<'_> {
         }
     }
 
+    /// Makes the system with this index in [`Self::uuids`] the one on which all later calls act.
     pub(crate) fn select(&mut self, index: usize) {
         if let Self::Redfish(server) = self {
             server.systems.swap(0, index);
@@ -151,7 +152,7 @@ impl Controller<'_> {
         if let Self::Redfish(server) = self { crate::facts::describe(server) } else { Machine::default() }
     }
 
-    /// Returns whether it is on; `None` in between.
+    /// Returns whether the system is on; `None` if it is neither on nor off, as while it switches.
     pub(crate) fn power(&mut self) -> Result<Option<bool>> {
         match self {
             Self::Redfish(server) => match power::state(server)? {

@@ -209,7 +209,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     })
 }
 
-/// Returns a refusal, if there is one.
+/// Carries out or plans an action other than `pin`. Returns a finding if it is refused.
 fn control(
     args: &ControlArgs,
     controller: &mut Controller,

@@ -9,6 +9,10 @@ use crate::server::Server;
 
 const BY_HAND: &str = "virtual media may need a licence; or attach the image by hand, and run host-install";
 
+const BAD_REQUEST: u16 = 400;
+const METHOD_NOT_ALLOWED: u16 = 405;
+const UNSUPPORTED_MEDIA_TYPE: u16 = 415;
+
 /// The drives as they were found, in the order in which they are tried.
 pub(crate) struct Media {
     drives: Vec<Drive>,
@@ -45,7 +49,9 @@ pub(crate) fn eject(server: &Server, drive: &Drive) -> Result<()> {
     let outcome = match target(drive.actions.eject_media.as_ref()) {
         // An iLO needs an empty object, and others take no body.
         Some(target) => match server.post(target, Some(&json!({})))? {
-            Err(refusal) if matches!(refusal.status, Some(400 | 415)) => server.post(target, None)?,
+            Err(refusal) if matches!(refusal.status, Some(BAD_REQUEST | UNSUPPORTED_MEDIA_TYPE)) => {
+                server.post(target, None)?
+            }
             outcome => outcome,
         },
         None => server.patch(&drive.path, &json!({"Image": null, "Inserted": false}))?,
@@ -136,6 +142,7 @@ impl Media {
             return Err(Error::invalid(server.scope.name, "it has no virtual CD drive").hint(BY_HAND));
         }
 
+        // Drives with an action to insert come first. Comparing the lengths first puts `CD2` before `CD10`.
         drives.sort_by_key(|drive| {
             (drive.actions.insert_media.is_none(), drive.path.len(), drive.path.clone())
         });
@@ -170,8 +177,9 @@ impl Media {
             }
         }
 
-        // A drive that takes no image at all says nothing about this one.
-        let telling = refusals.iter().rfind(|refusal| refusal.status != Some(405)).unwrap_or(&refusals[0]);
+        // Prefer the refusal of a drive that takes images at all, since only that can concern this image.
+        let telling = refusals.iter().rfind(|refusal| refusal.status != Some(METHOD_NOT_ALLOWED));
+        let telling = telling.unwrap_or(&refusals[0]);
         let hint = format!("check that the BMC reaches the URL, and takes its protocol; {BY_HAND}");
         Err(telling.to_error(server.scope.name, "the image").hint(hint))
     }

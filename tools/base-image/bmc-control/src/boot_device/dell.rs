@@ -11,6 +11,7 @@ use crate::server::Server;
 
 const VIRTUAL_CD: &str = "VCD-DVD";
 
+/// Returns the means by which this iDRAC boots from its virtual CD; `None` if the standard override does that.
 pub(super) fn find(server: &Server) -> Result<Option<BootDevice>> {
     let managers = server.managers()?;
     if managers.is_empty() || managers.iter().any(takes_standard_override) {
@@ -127,7 +128,7 @@ impl Import {
         Some(Self { target, manager_id: manager.id.clone(), components })
     }
 
-    /// The job fails if there is white space between the elements.
+    /// Imports a profile with the device for the next boot. The job fails if there is white space between the elements.
     fn write(&self, server: &Server, device: &str) -> Result<Outcome> {
         let attribute = |name, value| format!(r#"<Attribute Name="ServerBoot.1#{name}">{value}</Attribute>"#);
         let profile = format!(

@@ -116,8 +116,11 @@ pub(super) fn has_cd(server: &Server) -> Result<bool> {
     Ok(Override::read(server)?.has_cd())
 }
 
-/// Some BMCs refuse a value that they have already, and setting the mode again can reset Secure Boot. Those of Supermicro
-/// and AMI need all values in each request, which is why that is the second attempt.
+/// Makes the virtual CD the device of the next boot, and reads that back.
+///
+/// The first attempt sends only the target and the values that differ: some BMCs refuse a value that they have already,
+/// and setting the mode again can reset Secure Boot. The second attempt sends all values, which the BMCs of AMI and
+/// Supermicro need. Supermicro gets only the second.
 pub(super) fn choose_cd(server: &Server) -> Result<Outcome> {
     let before = Override::read(server)?;
     let mut complete = vec![(Target, cd_target(&before.system)), (Enabled, "Once")];
