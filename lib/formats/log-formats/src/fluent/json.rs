@@ -10,6 +10,8 @@ use crate::fluent::{Error, EventTime, Result};
 
 /// The maximum nesting depth of a record. Downstream JSON parsers accept 127 levels.
 const MAX_DEPTH: u32 = 100;
+/// The maximum nesting depth within a key. Each key that is part of a key is quoted again, which doubles its length.
+const MAX_KEY_DEPTH: u32 = 3;
 
 /// Writes the next value as JSON, including all nested values.
 pub(crate) fn write_value(
@@ -37,7 +39,7 @@ pub(crate) fn write_value(
                 if index > 0 {
                     out.push(b',');
                 }
-                write_key(decoder, formatter, out)?;
+                write_nested_key(decoder, formatter, depth + 1, out)?;
                 write_value(decoder, formatter, depth + 1, out)?;
             }
             out.push(b'}');
@@ -62,7 +64,16 @@ pub(crate) fn write_key(
     formatter: &mut TimeFormatter,
     out: &mut Vec<u8>,
 ) -> Result<()> {
-    write_as_string(decoder, formatter, out)?;
+    write_nested_key(decoder, formatter, 0, out)
+}
+
+fn write_nested_key(
+    decoder: &mut Decoder,
+    formatter: &mut TimeFormatter,
+    depth: u32,
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    write_quoted(decoder, formatter, depth.max(MAX_DEPTH - MAX_KEY_DEPTH), out)?;
     out.push(b':');
     Ok(())
 }
@@ -73,8 +84,17 @@ pub(crate) fn write_as_string(
     formatter: &mut TimeFormatter,
     out: &mut Vec<u8>,
 ) -> Result<()> {
+    write_quoted(decoder, formatter, 0, out)
+}
+
+fn write_quoted(
+    decoder: &mut Decoder,
+    formatter: &mut TimeFormatter,
+    depth: u32,
+    out: &mut Vec<u8>,
+) -> Result<()> {
     let start = out.len();
-    write_value(decoder, formatter, 0, out)?;
+    write_value(decoder, formatter, depth, out)?;
     if out[start] != b'"' {
         let serialized_value = out.split_off(start);
         write_string(&serialized_value, out);
@@ -135,6 +155,14 @@ mod tests {
         ] {
             assert_eq!(convert_to_json(bytes).as_deref(), Ok(expected), "{bytes:x?}");
         }
+    }
+
+    #[test]
+    fn rejects_maps_that_are_nested_as_keys() {
+        let nested_keys = |levels| [vec![0x81; levels], vec![0xc0; levels + 1]].concat();
+        assert_eq!(convert_to_json(&nested_keys(2)).as_deref(), Ok(r#"{"{\"null\":null}":null}"#));
+        assert_eq!(convert_to_json(&nested_keys(5)), Err(Error::TooDeep));
+        assert_eq!(convert_to_json(&nested_keys(100_000)), Err(Error::TooDeep));
     }
 
     #[test]
