@@ -37,17 +37,17 @@ fn identify(
     })
 }
 
-/// Adds the key `uuid` behind the name of each of these hosts.
+/// Adds the key `uuid` after the name of each of these hosts. Returns `None` if the text cannot be edited that way.
 fn with_uuids(text: &str, machines: &[Machine]) -> Option<String> {
     let stream = Stream::parse(text).ok()?;
-    let (Value::List(hosts), mut edits) =
-        (&stream.documents.first()?.root.get("hosts")?.value, Edits::new(&stream))
-    else {
-        return None;
-    };
+    let Value::List(hosts) = &stream.documents.first()?.root.get("hosts")?.value else { return None };
+    let mut edits = Edits::new(&stream);
 
     for Machine { host, uuid, .. } in machines {
-        let entry = hosts.iter().find(|entry| matches!(entry.get("name").map(|name| &name.value), Some(Value::Scalar(name, _)) if name == host))?;
+        let entry = hosts.iter().find(|entry| {
+            let name = entry.get("name").map(|name| &name.value);
+            matches!(name, Some(Value::Scalar(name, _)) if name == host)
+        })?;
         let (key, name) = entry.entry("name")?;
         if text[entry.range.clone()].starts_with('{') {
             edits.replace(name.range.end..name.range.end, format!(", uuid: {uuid}"));
@@ -73,7 +73,7 @@ pub(crate) fn run(
 
     let mut machines = Vec::new();
     let mut findings = Vec::new();
-    let mut failure = None;
+    let mut failure: Option<Error> = None;
     for host in hosts {
         match identify(platform, host, context) {
             Ok(Ok(machine)) => {
@@ -84,7 +84,10 @@ pub(crate) fn run(
             }
             Ok(Err(finding)) => findings.push(finding),
             Err(error) => {
-                failure.replace(error).iter().for_each(|earlier: &Error| cli::warn(earlier.to_string()));
+                // The last error ends the run, after the other hosts are pinned. Earlier ones become warnings.
+                if let Some(earlier) = failure.replace(error) {
+                    cli::warn(earlier.to_string());
+                }
             }
         }
     }
@@ -95,7 +98,7 @@ pub(crate) fn run(
             Error::invalid(&writing, "its hosts are not a plain list").hint("add each uuid by hand")
         })?;
 
-        // Two hosts may lead to one machine.
+        // Two hosts whose BMC addresses lead to one machine get the same UUID, which the parser rejects.
         platform::parse(&edited)
             .map_err(|problems| Error::invalid_all(&writing, problems).hint("correct bmc.address"))?;
         if !is_plan {
@@ -117,7 +120,10 @@ pub(crate) fn run(
     }
 
     let answer = out.emit_findings(findings)?;
-    failure.map_or(Ok(if is_plan && !machines.is_empty() { Answer::No } else { answer }), Err)
+    if let Some(error) = failure {
+        return Err(error);
+    }
+    Ok(if is_plan && !machines.is_empty() { Answer::No } else { answer })
 }
 
 #[cfg(test)]

@@ -143,7 +143,8 @@ impl<'a> Server<'a> {
         self.bmc.exchange(method, path, body, etag).context(self.scope.name)
     }
 
-    /// Waits for the task of an accepted request. If the BMC shows none, the caller's reading back decides.
+    /// Waits for the task of an accepted request. If the BMC shows no task, the request counts as successful,
+    /// and the caller has to read the resource back to be sure.
     fn await_task(&self, accepted: Reply) -> Result<Outcome> {
         let task: Task = serde_json::from_str(&accepted.body).unwrap_or_default();
         let Some(path) = accepted.location.or(task.path) else { return Ok(Ok(())) };
@@ -194,7 +195,8 @@ impl<'a> Server<'a> {
         self.send("POST", path, body, None)
     }
 
-    /// Some BMCs need the resource's version, some refuse its weak form, and some any.
+    /// Sends the resource's `ETag`, since some BMCs require it. Others reject its weak form (`W/`), or any at all. So
+    /// after status 412 (Precondition Failed), the request is repeated with the strong form, and then without one.
     pub(crate) fn patch(&self, path: &str, body: &Value) -> Result<Outcome> {
         let current = self.exchange("GET", path, None, None)?;
         let in_body = serde_json::from_str::<Version>(&current.body).ok().map(|version| version.etag);

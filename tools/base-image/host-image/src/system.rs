@@ -81,6 +81,7 @@ pub(crate) struct System {
 pub(crate) fn current(site: &Site, settings: &Settings) -> Option<System> {
     let directory = site.directory.join("system");
     let stamp = directory.join("digests");
+    // `build` writes the digest of the settings into this file, and then that of `root.squashfs`.
     let sha256 = fs::read_to_string(&stamp).ok()?.strip_prefix(&settings.digest())?.trim().to_owned();
     if fs::metadata(stamp).ok()?.modified().ok()?.elapsed().is_ok_and(|age| age > MAX_AGE) {
         cli::warn_with_hint("the system is over a month old, and lacks the updates since", "--rebuild");
@@ -172,6 +173,7 @@ pub(crate) fn build(
         command
     };
 
+    // The first audit is expected to fail: it lists the fixes for os-harden. The second one decides.
     passes(audit().stderr(Stdio::null()), &audit_report)?;
     run(Command::new("os-harden").args(["apply", "--root"]).arg(&tree).arg(&audit_report), b"")?;
     if !passes(&mut audit(), &audit_report)? {
@@ -212,6 +214,7 @@ impl System {
         scan.arg("--sbom")
             .arg(self.directory.join("packages.ndjson"))
             .args(database.iter().flat_map(|path| ["--db".as_ref(), *path]));
+        // The status of img-scan does not decide. scan-gate compares its findings with the policy.
         passes(&mut scan, &report)?;
 
         let has_passed = passes(

@@ -57,7 +57,7 @@ fn choose_disk<'a>(request: &Request, survey: &'a Survey, name: &String) -> Resu
         return refuse("disk", format!("{} disks have the serial number or WWN {name}", matches.len()), fix);
     };
 
-    let is_second_path = |other: &&Device| {
+    let has_same_identity = |other: &&Device| {
         survey
             .probes
             .get(&other.path)
@@ -67,33 +67,32 @@ fn choose_disk<'a>(request: &Request, survey: &'a Survey, name: &String) -> Resu
 
     let content = survey.content(disk);
     let is_ours = disk.table_id.as_ref().is_some_and(|id| request.own_tables.contains(id));
-    match () {
-        () if disk.transport.as_deref().is_some_and(|transport| NETWORK_TRANSPORTS.contains(&transport))
-            || survey.disks().filter(is_second_path).count() > 1 =>
-        {
-            refuse(
-                "disk",
-                format!("{name} is on a storage network, or has several paths"),
-                "choose a local disk",
-            )
-        }
-        () if disk.transport.as_deref() == Some("usb") && survey.is_usb_forbidden => refuse(
+    let is_on_network =
+        disk.transport.as_deref().is_some_and(|transport| NETWORK_TRANSPORTS.contains(&transport));
+    if is_on_network || survey.disks().filter(has_same_identity).count() > 1 {
+        let why = format!("{name} is on a storage network, or has several paths");
+        return refuse("disk", why, "choose a local disk");
+    }
+    if disk.transport.as_deref() == Some("usb") && survey.is_usb_forbidden {
+        return refuse(
             "disk",
             format!(
                 "{name} is a USB disk, from which this system would not boot after an update of its kernel"
             ),
             "choose another disk; or add module-usb-storage to hardening.skip, run host-image, and boot the new image",
-        ),
-        () if disk.size < MIN_DISK_BYTES => {
-            refuse("disk", format!("{name} has less than 4 GiB"), "choose another disk")
-        }
-        () if !content.is_empty() && !is_ours && !request.erase.contains(name) => refuse(
+        );
+    }
+    if disk.size < MIN_DISK_BYTES {
+        return refuse("disk", format!("{name} has less than 4 GiB"), "choose another disk");
+    }
+    if !content.is_empty() && !is_ours && !request.erase.contains(name) {
+        return refuse(
             "data",
             format!("{name} is not blank: it has {}", content.join(", ")),
             &format!("if nobody needs what is on it, add --erase {name}"),
-        ),
-        () => Ok(disk),
+        );
     }
+    Ok(disk)
 }
 
 /// Returns the disks to write, which count only if no finding fails.
@@ -164,6 +163,8 @@ pub(crate) fn check<'a>(request: &Request, survey: &'a Survey) -> (Vec<&'a Devic
     (disks, findings)
 }
 
+/// Checks a host that already runs a system from its disks. Returns `None` if it is the right machine, and was
+/// installed with these settings.
 pub(crate) fn check_installed(
     host: &Host,
     system: &InstalledSystem,
@@ -180,7 +181,10 @@ pub(crate) fn check_installed(
         status: Status::Warn,
         ..refusal(host, "installed", why, "see docs/base-images.md for a reinstallation")
     };
-    check_uuid(host, &system.uuid).filter(|_| host.uuid.is_some()).or(Some(warning))
+
+    // Another machine than the pinned one is a failure, which takes precedence over the warning.
+    let uuid_mismatch = check_uuid(host, &system.uuid).filter(|_| host.uuid.is_some());
+    uuid_mismatch.or(Some(warning))
 }
 
 #[cfg(test)]

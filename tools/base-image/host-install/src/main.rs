@@ -124,7 +124,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         diff: None,
     };
 
-    // Its disks are complete, and only the boot from them is missing.
+    // Resume an earlier run that has written the disks, but not booted from them. If the live system is still running,
+    // it must show that run's partition tables, and `--erase` asks for a new installation instead.
     let is_written = |installation: &&host_setup::Installation| {
         installation.phase == Phase::Written
             && survey.as_ref().is_none_or(|survey| {
@@ -142,6 +143,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         };
     }
 
+    // Without a live system nothing can be written, and only an installed system can be checked.
     let Some((survey, image)) = survey.zip(image) else {
         let silent = || {
             Error::unavailable(

@@ -1,4 +1,7 @@
 //! Writes the disks, and boots from them. Each phase is recorded before anything depends on it.
+//!
+//! `write` records `Writing` with the IDs of the new partition tables, and then `Written` with the key of the new sshd.
+//! `boot` trusts that key, and records `Done` after a login. The next run continues from the recorded phase.
 
 use std::time::{Duration, Instant};
 
@@ -78,7 +81,7 @@ impl Installer<'_> {
         steps.done(&format!("writing {}", self.host.name)).map(|()| installation)
     }
 
-    /// `live` is the live system, if that is still running.
+    /// Boots from the written disks, and waits for a login. `live` is the live system, if that is still running.
     pub(crate) fn boot(
         &self,
         mut installation: Installation,
@@ -100,7 +103,10 @@ impl Installer<'_> {
             if let Some(system) = survey::installed_system(&self.installed)? {
                 break system;
             }
-            if self.live.ask(BOOT_ID)?.is_some_and(|id| live.is_none_or(|live| live.boot_id != id.trim())) {
+
+            // The live system from before the reboot may still respond. Any other has come from the image again.
+            let live_boot_id = self.live.ask(BOOT_ID)?;
+            if live_boot_id.is_some_and(|id| live.is_none_or(|live| live.boot_id != id.trim())) {
                 return Err(Error::unavailable(context, "it has booted the image again")
                     .hint("eject the image, and run this again"));
             }

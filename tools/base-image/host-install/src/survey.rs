@@ -95,7 +95,8 @@ impl Survey {
         ids.iter().all(|id| self.disks().any(|disk| disk.table_id.as_ref() == Some(id)))
     }
 
-    /// Returns nothing only for a disk that was read, and is blank.
+    /// Returns the types of the partition tables and file systems on a disk, or `data` for other content. The list is
+    /// empty only for a disk that was read, and is blank.
     pub(crate) fn content(&self, disk: &Device) -> Vec<String> {
         let signatures =
             disk.children.iter().chain([disk]).flat_map(|part| part.pttype.iter().chain(&part.fstype));
@@ -141,7 +142,7 @@ impl Survey {
     }
 }
 
-/// The system that runs from the disks. Two fields are empty if host-install has not written it.
+/// The system that runs from the disks. If host-install has not written it, only `uuid` has a value.
 #[derive(Deserialize)]
 pub(crate) struct InstalledSystem {
     pub(crate) uuid: String,

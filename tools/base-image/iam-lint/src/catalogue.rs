@@ -10,6 +10,9 @@ use serde_json::Value;
 /// Size limit of a catalogue file. Parliament's definitions of all services take 10 MB.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
+/// A catalogue with more services than this is taken to have all of them.
+const PARTIAL_CATALOGUE_MAX_SERVICES: usize = 100;
+
 /// Common misspellings and informal names of services, with their IAM prefixes.
 const SERVICE_CORRECTIONS: [(&str, &str); 9] = [
     ("dyanmodb", "dynamodb"),
@@ -171,13 +174,8 @@ impl Catalogue {
         match self.matching_actions(term) {
             Some(mut actions) => Some(actions.next().is_some()),
             // A missing service proves nothing unless the catalogue covers most services.
-            None => {
-                if self.services.len() > 100 {
-                    Some(false)
-                } else {
-                    None
-                }
-            }
+            None if self.services.len() > PARTIAL_CATALOGUE_MAX_SERVICES => Some(false),
+            None => None,
         }
     }
 

@@ -39,6 +39,7 @@ impl Request<'_> {
     /// Returns how far `allow` permits the request, after the `denies`.
     pub(crate) fn reach(&self, allow: &Statement, denies: &[&Statement]) -> Option<Reach> {
         let is_met = |condition: &Condition| {
+            // A condition that cannot be evaluated is taken to hold.
             let is_binding = is_negated(condition) || requires_match(condition, &allow.conditions);
             !is_binding || self.evaluate(condition).unwrap_or(true)
         };
@@ -58,13 +59,15 @@ impl Request<'_> {
         };
 
         let reach = resources.iter().filter_map(|resource| {
-            // `None` is the minimum: one Deny suffices.
+            // The narrowest limit counts. `None` sorts first, so one Deny that leaves nothing removes the resource.
             let limits = denies.iter().map(|deny| self.limit_by(deny, resource));
             limits.chain([self.resource_reach(resource)]).min()?
         });
         reach.max().map(|reach| if is_limited { Reach::Limited } else { reach })
     }
 
+    /// Returns the reach that a Deny leaves to the request on `resource`: `Unlimited` if the Deny does not apply, and
+    /// `None` if it leaves nothing.
     fn limit_by(&self, deny: &Statement, resource: &str) -> Option<Reach> {
         let is_exception =
             |condition: &Condition| self.is_limiting_key(&condition.key) && is_narrow_exception(condition);
@@ -84,6 +87,7 @@ impl Request<'_> {
         } else {
             Some(Reach::Unlimited)
         };
+        // The requests that a condition spares remain allowed, even on a denied resource.
         remaining.max(deny.conditions.iter().any(is_exception).then_some(Reach::Limited))
     }
 

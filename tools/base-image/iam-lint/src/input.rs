@@ -100,7 +100,8 @@ impl Inputs {
         let extension = path.extension().unwrap_or_default().to_string_lossy().to_ascii_lowercase();
         let is_source = SOURCE_EXTENSIONS.contains(&&*extension);
         let is_policy_format = POLICY_EXTENSIONS.contains(&&*extension);
-        if is_in_directory && !is_policy_format && (!is_source && !extension.is_empty() || !path.is_file()) {
+        let has_other_extension = !is_source && !extension.is_empty();
+        if is_in_directory && !is_policy_format && (has_other_extension || !path.is_file()) {
             return skip(&name, "not JSON or YAML");
         }
 

@@ -238,7 +238,8 @@ fn print_smaller_policies(sources: &[InputFile], trail: &Trail, out: &mut Out) -
     Ok(())
 }
 
-/// Logs the errors of unreadable files. The last one ends the run, unless no other file could change the answer.
+/// Logs the errors of unreadable files. The last one is returned instead of the answer, unless `is_final` says
+/// that those files could not have changed the answer.
 fn conclude(answer: Answer, is_final: bool, mut errors: Vec<cli::Error>) -> cli::Result {
     let last_error = if is_final { None } else { errors.pop() };
     for error in &errors {

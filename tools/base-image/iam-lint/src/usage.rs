@@ -136,6 +136,7 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
                 retained_actions.extend(recorded_actions.collect::<Vec<_>>());
             }
 
+            // The term is removed, or replaced by narrower ones, unless all of it is kept as unverifiable.
             if unverifiable_actions != [term.text.clone()] {
                 removed_actions.push(term.text.clone());
             }

@@ -73,7 +73,7 @@ pub(crate) fn same_tags(live: &Value, desired: &Value) -> bool {
     dropped_tags(&live_tags, &desired_tags).is_empty()
         && desired_tags
             .iter()
-            .all(|(key, value)| live_tags.get(key).map_or(key == CLAIMS_TAG, |live_tags| live_tags == value))
+            .all(|(key, value)| live_tags.get(key).map_or(key == CLAIMS_TAG, |live_value| live_value == value))
 }
 
 /// Returns an object without the fields that update requests do not take: ARN, name and tags.
@@ -122,6 +122,7 @@ fn deep_merge(live: &Value, desired: &Value) -> Value {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => {
             let mut merged_fields = live.clone();
+            // The accounts that may launch an image come from the document alone.
             if let Some(Value::Object(permission)) = merged_fields.get_mut("launchPermission") {
                 permission.remove("userIds");
             }
@@ -135,11 +136,12 @@ fn deep_merge(live: &Value, desired: &Value) -> Value {
             merged_fields.into()
         }
         (Value::Array(live), Value::Array(desired)) => {
-            let merge_item = |merge_item: &Value| {
+            // Only the items of `distributions` have a live counterpart: the one of the same region.
+            let merge_item = |desired_item: &Value| {
                 let live_item = live.iter().find(|live_item| {
-                    merge_item["region"].is_string() && live_item["region"] == merge_item["region"]
+                    desired_item["region"].is_string() && live_item["region"] == desired_item["region"]
                 });
-                deep_merge(live_item.unwrap_or(&Value::Null), merge_item)
+                deep_merge(live_item.unwrap_or(&Value::Null), desired_item)
             };
             desired.iter().map(merge_item).collect()
         }

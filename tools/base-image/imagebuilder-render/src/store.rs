@@ -17,6 +17,9 @@ use crate::request::{self, AccountRegion, references};
 use crate::response::{Resource, Version, is_not_found, is_propagation_delay};
 use crate::settings::{dropped_tags, merge, same_settings, same_tags, updatable_fields};
 
+/// The retries of a write, a second apart, while a new resource that it needs is not visible yet.
+const MAX_PROPAGATION_RETRIES: u32 = 5;
+
 /// The Image Builder client, and a cache of the resources that were looked up.
 pub(crate) struct Store {
     client: ServiceClient,
@@ -75,7 +78,7 @@ impl Store {
         let token = files::sha256_hex(format!("{} {operation} {name} {request}", self.run_id).as_bytes());
         request["clientToken"] = token.into();
         let context = format!("making {name}");
-        let mut retries = 1..6;
+        let mut retries = 0..MAX_PROPAGATION_RETRIES;
 
         loop {
             match self.client.call(operation, &request) {
@@ -88,6 +91,7 @@ impl Store {
         }
     }
 
+    /// Creates a resource, and caches its ARN. Only an immutable one has a `hash`, and it gets the next version.
     fn create(
         &mut self,
         kind: &'static Kind,

@@ -81,7 +81,9 @@ pub(crate) fn relabel(
                 let mut labels = pending_changes(&resolved_document, &label_set, "labels", &desired.labels);
                 let mut annotations =
                     pending_changes(&resolved_document, &label_set, "annotations", &desired.annotations);
-                annotations.retain(|_, _| !label_set.is_template);
+                if label_set.is_template {
+                    annotations.clear();
+                }
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }

@@ -255,6 +255,7 @@ fn ensure_any_object(findings: &[Finding]) -> Result<()> {
 }
 
 impl EditArgs {
+    /// Edits all files in memory, and passes them to `plan_or_apply`, unless a label of `--require` would be missing.
     fn run(&self, out: &mut Out, plan_or_apply: fn(&[FileEdit], &mut Out) -> Result) -> Result {
         let ScopeArgs { require, template, files } = &self.scope;
         let manifest_files = files.read_to_edit()?;

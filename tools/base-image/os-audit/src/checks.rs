@@ -115,8 +115,24 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
         outcomes.push(Outcome::unknown(reason));
     }
 
-    let dependency = in_use::dependency(&rule.check, facts);
-    for (outcome, reason) in outcomes.iter_mut().zip(dependency.iter().cycle()) {
+    if let Some(reason) = in_use::dependency(&rule.check, facts) {
+        mark_in_use(&mut outcomes, &reason, rule, facts);
+    }
+
+    let may_remediate = !rule.remediate_unless.iter().any(|path| facts.system.exists(path));
+    // A record cannot carry a file name that is not UTF-8.
+    let has_exact_path = |outcome: &Outcome| {
+        outcome.file.as_ref().is_none_or(|file| !file.contains(char::REPLACEMENT_CHARACTER))
+    };
+    let outcomes = outcomes.into_iter().map(|outcome| {
+        if may_remediate && has_exact_path(&outcome) { outcome } else { outcome.with_remedy(None) }
+    });
+    outcomes.map(|outcome| build_finding(rule, target, outcome)).collect()
+}
+
+/// Adjusts the outcomes of a rule that forbids a module or service which the host uses, for the given reason.
+fn mark_in_use(outcomes: &mut [Outcome], reason: &str, rule: &Rule, facts: &Facts) {
+    for outcome in outcomes {
         if outcome.status == Status::Fail {
             outcome.remedy = None;
             outcome.note = Some(format!("{}, so it is left alone: {reason}", AuditFinding::IN_USE));
@@ -132,16 +148,6 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
             outcome.note = Some(note);
         }
     }
-
-    let may_remediate = !rule.remediate_unless.iter().any(|path| facts.system.exists(path));
-    // A record cannot carry a file name that is not UTF-8.
-    let has_exact_path = |outcome: &Outcome| {
-        outcome.file.as_ref().is_none_or(|file| !file.contains(char::REPLACEMENT_CHARACTER))
-    };
-    let outcomes = outcomes.into_iter().map(|outcome| {
-        if may_remediate && has_exact_path(&outcome) { outcome } else { outcome.with_remedy(None) }
-    });
-    outcomes.map(|outcome| build_finding(rule, target, outcome)).collect()
 }
 
 fn run_check(rule: &Rule, facts: &Facts) -> Result<Vec<Outcome>, String> {

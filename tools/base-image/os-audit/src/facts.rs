@@ -83,7 +83,7 @@ impl<'a> Facts<'a> {
                 shadow_entries: self
                     .system
                     .read_text("/etc/shadow")?
-                    .map(|read_text| accounts::parse_shadow(&read_text)),
+                    .map(|text| accounts::parse_shadow(&text)),
             })
         });
         cached_accounts.as_ref().map_err(Clone::clone)

@@ -203,10 +203,11 @@ fn validate(remedy: &Remedy) -> Result<()> {
         Remedy::Sysctl { key, value, .. } => ("/", vec![key, value]),
         Remedy::Sshd { keyword, value, .. } => ("/", vec![keyword, value]),
         Remedy::Module { name } | Remedy::Lock { name } => ("/", vec![name]),
+        // A unit name with a slash is returned as a relative path, so that it is rejected below.
         Remedy::Mask { unit } if unit.contains('/') => (unit.trim_start_matches('/'), vec![unit]),
         Remedy::Mask { unit } => ("/", vec![unit]),
         Remedy::Setting { path, key, value, section, .. } => {
-            (path, vec![key, value, section.as_deref().unwrap_or("x")])
+            (path, [key, value].into_iter().chain(section).map(String::as_str).collect())
         }
         Remedy::Word { path, word, .. } => (path, vec![word]),
         Remedy::Mount { path, options } => (path, options.iter().map(String::as_str).collect()),

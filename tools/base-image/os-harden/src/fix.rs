@@ -55,6 +55,7 @@ pub(crate) fn stage<'a>(before: &StagedSystem, fixes: &'a [Fix]) -> cli::Result<
     Ok(staging)
 }
 
+/// Returns a copy of the system with the remedy in effect; `None` if its edits do not make the check pass.
 fn try_remedy(tree: &StagedSystem, remedy: &Remedy) -> Result<Option<StagedSystem>> {
     let mut fixed_system = tree.clone();
     if !state::passes(tree, remedy)? {
@@ -108,18 +109,18 @@ fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
             set_key(tree, &key, &requirement)?;
         }
         Remedy::Word { path, word, with: line_filter } => {
-            tree.edit(path, 0o644, |modprobe_text| {
-                edit::remove_word(modprobe_text, word, line_filter.as_deref())
+            tree.edit(path, 0o644, |text| {
+                edit::remove_word(text, word, line_filter.as_deref())
             })?;
         }
         Remedy::Mount { path, options } => {
-            tree.edit("/etc/fstab", 0o644, |modprobe_text| {
-                edit::add_mount_options(modprobe_text, path, options)
+            tree.edit("/etc/fstab", 0o644, |text| {
+                edit::add_mount_options(text, path, options)
             })?;
         }
         Remedy::Lock { name } => {
-            tree.edit("/etc/shadow", 0o640, |modprobe_text| {
-                accounts::lock_empty_password(modprobe_text, name)
+            tree.edit("/etc/shadow", 0o640, |text| {
+                accounts::lock_empty_password(text, name)
             })?;
         }
     }
@@ -139,15 +140,16 @@ fn set_parameter(tree: &mut StagedSystem, key: &str, requirement: &Requirement) 
     let new_value = passing_value.unwrap_or(requirement.target_value);
     tree.edit(SYSCTL_DROP_IN, 0o644, |text| edit::set_line(&with_header(text), key, " = ", new_value))?;
 
-    if running_value.as_ref().is_some_and(|new_value| !requirement.accepts(new_value)) {
+    if running_value.as_ref().is_some_and(|value| !requirement.accepts(value)) {
         tree.set_running_parameter(key, new_value);
     }
 
+    // Comment out the lines of other files that override the drop-in. Each may uncover another.
     loop {
         let parameters = SysctlParameters::read(tree)?;
         let mut assignments = parameters.effective_assignments(key).into_iter();
         match assignments
-            .find(|line| !line.value.as_ref().is_some_and(|new_value| requirement.accepts(new_value)))
+            .find(|line| !line.value.as_ref().is_some_and(|value| requirement.accepts(value)))
         {
             Some(line) if line.file != SYSCTL_DROP_IN => {
                 tree.edit(&line.file, 0o644, |text| edit::comment_out(text, line.line))?;
@@ -185,6 +187,7 @@ fn set_sshd_keyword(
         tree.edit(sshd::CONFIG_PATHS[0], 0o600, |_| format!("{keyword} {value}\n{existing_config}"))?;
     }
 
+    // sshd takes the first value that it reads, so comment out the failing lines that come before the new one.
     loop {
         let config = hardening::sshd::Config::read(tree)?;
         match sshd::effective(&config.directives, &lowercase_keyword) {
@@ -196,6 +199,7 @@ fn set_sshd_keyword(
     }
 }
 
+/// Sets a key in the file that os-harden edits for it, and overrules the failing lines of files that take precedence.
 fn set_key(tree: &mut StagedSystem, key: &ConfigKey, requirement: &Requirement) -> Result<()> {
     let new_value = requirement.replacement(key.read(tree)?.as_ref().map(|current| current.text.as_str()));
     let apply_setting = |text: &str| edit::set_value(text, key.form, key.section, key.name, &new_value);

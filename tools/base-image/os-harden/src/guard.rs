@@ -70,6 +70,7 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
         .any(|account| account.user.uid != 0 && privilege::sudo_or_doas_grant(&before, &account).is_some());
     let old_logins = Logins::find(&before, should_count_su);
     let new_logins = Logins::find(&after, should_count_su);
+    // A login is lost if it is gone, or less certain than before.
     let is_lost = |(login, confidence): &(&(String, String), &Confidence)| {
         new_logins.confidence_by_login.get(*login) < Some(*confidence)
     };
@@ -81,6 +82,7 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
 
     let best_confidence = new_logins.confidence_by_login.values().max();
     if best_confidence < Some(&Confidence::Unverified) {
+        // The changes are refused. To choose the advice, test whether `UsePAM yes` would leave a certain login.
         let with_pam = sshd::parse("", "UsePAM yes\nKbdInteractiveAuthentication no", &mut |_| Vec::new());
         after.sshd_config.splice(..0, with_pam);
         let advice = if Logins::find(&after, should_count_su)
@@ -208,6 +210,7 @@ impl Logins {
                 _ => None,
             };
 
+            // A sequence is as reliable as its weakest method, and fails if one of them does: `None` sorts first.
             let Some(confidence) = method_list.split(',').map(method_confidence).min().flatten() else {
                 continue;
             };

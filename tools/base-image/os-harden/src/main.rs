@@ -237,6 +237,7 @@ fn apply(options: &HardenArgs, journals_to_keep: usize, out: &mut Out) -> cli::R
     let file_plan = tree.plan(&desired_state).context("comparing")?;
     plan_apply::apply(&tree, &desired_state, journals_to_keep, out)?;
 
+    // `original_system` has no staged changes and reads from disk, so it now shows the result of the apply.
     let mut failing_findings = still_failing(&findings.fixes, &original_system)?;
     let is_fixed = |fix: &&&Fix| !failing_findings.contains(&fix.ineffective_finding());
     let fixed_count = staging.fixes.iter().filter(is_fixed).count();

@@ -41,6 +41,7 @@ impl<'a> Requirement<'a> {
     }
 }
 
+/// Whether the system already is in the state that a remedy asks for.
 pub(crate) fn passes(tree: &StagedSystem, remedy: &Remedy) -> Result<bool> {
     let read_text = |path: &str| tree.read_text(path).map(Option::unwrap_or_default);
     Ok(match remedy {

@@ -118,6 +118,7 @@ impl Rules {
                     ParsedName::Missing => "the image is set elsewhere",
                     _ => "part of the name is a template value",
                 };
+                // Report the unknown name if a rule needs it, or if the finding for the policy shows no problem.
                 if self.require_digest || !self.forbid_tag.is_empty() || findings[0].status == Status::Pass {
                     findings.push(with_reason(
                         with_render_hint(IMAGE_NAME_RULE.finding("", Status::Unknown)),

@@ -116,6 +116,7 @@ fn is_shared<'n>(
     values: &ResolvedDocument<'n>,
 ) -> bool {
     let is_node = |other: &Node| std::ptr::eq(other, node);
+    // The offsets of the aliases by which images of the same name use the value. Any further alias is another use.
     let mut aliases = Vec::new();
     for other_image in images {
         let parts = match &other_image.name {

@@ -131,19 +131,24 @@ impl Templates {
                 let is_neighbour = |other: &Line| other.file == line.file && other.define == line.define;
 
                 match tokens[..] {
+                    // A comparison of versions is a use, even in a condition.
                     _ if action.contains("semver") => uses.push(usage),
+                    // Any other condition only tests the value.
                     ["if" | "else", ..] => {}
+                    // Inside `with`, the value is `.`. Only this line and the next are searched.
                     ["with", ..] => {
                         let is_body = |other: &Line| (line.number..=line.number + 1).contains(&other.number);
                         indirect_uses.extend(self.find_tokens(|other, token| {
                             token == "." && is_neighbour(other) && is_body(other)
                         }));
                     }
+                    // The value is assigned to a variable: follow the later uses of that.
                     [variable, ":=" | "=", ..] if !usage.accepts_digest() => {
                         let is_later = |other: &Line| is_neighbour(other) && other.number > line.number;
                         indirect_uses
                             .extend(self.find_tokens(|other, token| token == variable && is_later(other)));
                     }
+                    // A named template prints the bare value: follow the calls of that template.
                     _ if line.define.is_some()
                         && usage.prefix().trim().is_empty()
                         && !usage.accepts_digest()
@@ -180,7 +185,8 @@ impl Templates {
                     let before = &line.text[..offset];
                     let after = line.text[offset + token.len()..].trim_start();
                     let is_assigned = after.starts_with(":=") || after.starts_with('=');
-                    if before.rfind("{{") > before.rfind("}}") && !is_assigned {
+                    let is_in_action = before.rfind("{{") > before.rfind("}}");
+                    if is_in_action && !is_assigned {
                         uses.push(ValueUse { line, offset });
                     }
                 }

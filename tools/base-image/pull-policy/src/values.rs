@@ -16,11 +16,12 @@ use crate::image::{DefaultedBy, DigestKey, Image, ImageName};
 const POLICY_KEYS: [&str; 2] = ["pullPolicy", "imagePullPolicy"];
 
 const DIGEST_KEYS: [&str; 5] = ["digest", "sha", "sha256", "imageDigest", "imageSha"];
+const SHA256_HEX_DIGITS: usize = 64;
 
 pub(crate) fn images<'n>(values: &ResolvedDocument<'n>) -> Vec<Image<'n>> {
     let global_registry = values
         .get_path(values.root, &["global"])
-        .and_then(|global_registry| values.get_str(global_registry, "imageRegistry"));
+        .and_then(|global| values.get_str(global, "imageRegistry"));
     let mut images = Vec::new();
     let mut search = ImageSearch { values, global_registry, images: &mut images };
     search.visit(values.root, None, "", false);
@@ -79,12 +80,13 @@ impl<'n> ImageSearch<'_, 'n> {
         let digests =
             DIGEST_KEYS.iter().filter_map(|key| Some(DigestKey { key, node: get_node(key)?, is_used }));
 
-        // Ignore a short `sha`: it may be a commit hash.
+        // Ignore a short `sha`: it may be a commit hash. Of several keys, prefer the first that has a value.
         let digest = digests
             .filter(|digest| {
-                digest.key == "digest" || get_text(digest.key).is_none_or(|get_text| get_text.len() >= 64)
+                digest.key == "digest" || get_text(digest.key).is_none_or(|text| text.len() >= SHA256_HEX_DIGITS)
             })
             .min_by_key(|digest| get_text(digest.key).is_none());
+        // `repository` and `name` have other uses too, so they count only next to other keys of an image.
         let repository = get_text("repository")
             .filter(|_| {
                 has_any_key(&["tag", "digest", "registry"])

@@ -87,6 +87,7 @@ pub(crate) fn merge(
 
     let empty_object = json!({});
     let live = live.unwrap_or(&empty_object);
+    // Only an SSM document has a `schemaVersion`. Its description shows whether ssm-associate has created it.
     if desired["schemaVersion"].is_string() {
         let is_managed = *live == empty_object || live["description"] == desired["description"];
         return if is_managed {
@@ -96,6 +97,7 @@ pub(crate) fn merge(
         };
     }
 
+    // The store reads several associations of one name as an object with this field.
     if let Some(ids) = live["AssociationIds"].as_array() {
         let ids: Vec<_> = ids.iter().filter_map(|id| id.as_str().map(str::to_owned)).collect();
         return Err((ambiguous_name_message(&ids), "aws ssm delete-association --association-id ID"));
@@ -107,6 +109,7 @@ pub(crate) fn merge(
     let mut merged_association = live.clone();
     let defaults = updatable_fields(&empty_object);
     if let Some(association_fields) = merged_association.as_object_mut() {
+        // Drop the optional settings that the document omits, so that they return to their defaults.
         association_fields.retain(|field, value| {
             !OPTIONAL_FIELDS.contains(&field.as_str())
                 || !desired[field].is_null()

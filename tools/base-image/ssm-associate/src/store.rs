@@ -16,7 +16,11 @@ use crate::settings::{is_up_to_date, merge, updatable_fields};
 
 /// The maximum number of retries while a new document or association propagates.
 const MAX_RETRIES: u32 = 6;
+
 /// An account's documents and associations, by `document/NAME` and `association/NAME`.
+///
+/// The document must be read or written before its association. That sets `target_version`, with which the association
+/// is then compared, merged and written.
 #[derive(Debug)]
 pub(crate) struct Store {
     pub(crate) client: ServiceClient,
@@ -389,6 +393,8 @@ impl ObjectServer for Store {
         Ok(merged_object)
     }
 
+    /// There are no orphans. This only warns of the execution that `merge` has noted: counting the instances needs a
+    /// request, which `merge` cannot make through `&self`.
     fn list_orphans(&mut self, _: &[DesiredObject]) -> Result<Vec<String>> {
         if let Some(association) = self.triggered_association.take()
             && self.should_warn

@@ -169,6 +169,9 @@ impl Store {
     }
 
     /// Sets the desired state and compares its secrets with the stored ones. No other secrets are decrypted.
+    ///
+    /// A desired secret has its source, such as `env:NAME`, in the field `Secret`. A live parameter with an equal value
+    /// gets the same field, so that the two compare as equal without holding the value.
     pub(crate) fn set_desired(
         &mut self,
         desired: BTreeMap<String, Value>,

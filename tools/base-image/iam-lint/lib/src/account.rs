@@ -56,12 +56,11 @@ impl Account {
     /// Builds the account from authorization details. Returns `None` if the file has no user, role or group
     /// list.
     pub(crate) fn from_details(tree: &Node, policies: &[Policy]) -> Option<Self> {
-        let identity_lists = [
-            ("UserDetailList", "user", "UserName"),
-            ("RoleDetailList", "role", "RoleName"),
-            ("GroupDetailList", "group", "GroupName"),
-        ];
-        if identity_lists.iter().all(|(list, ..)| tree.get(list).is_none()) {
+        // The field with the list, the label of its identities, and the field with the name of each.
+        let user_list = ("UserDetailList", "user", "UserName");
+        let role_list = ("RoleDetailList", "role", "RoleName");
+        let group_list = ("GroupDetailList", "group", "GroupName");
+        if [user_list, role_list, group_list].iter().all(|(list, ..)| tree.get(list).is_none()) {
             return None;
         }
 
@@ -69,14 +68,14 @@ impl Account {
             policies.iter().enumerate().map(|(index, policy)| (&*policy.pointer, index)).collect();
         let managed_policies = index_managed_policies(tree, &policies_by_pointer);
         let groups: BTreeMap<_, _> =
-            parse_identities(tree, identity_lists[2], &policies_by_pointer, &managed_policies)
+            parse_identities(tree, group_list, &policies_by_pointer, &managed_policies)
                 .into_iter()
                 .map(|(node, group)| (node.get_str("GroupName").unwrap_or_default(), (node, group)))
                 .collect();
 
         let mut identities = Vec::new();
-        for list in &identity_lists[..2] {
-            for (node, mut identity) in parse_identities(tree, *list, &policies_by_pointer, &managed_policies)
+        for list in [user_list, role_list] {
+            for (node, mut identity) in parse_identities(tree, list, &policies_by_pointer, &managed_policies)
             {
                 let group_names = node.get("GroupList").map_or_default(Node::items);
                 for name in group_names.iter().filter_map(Node::as_str) {
@@ -102,6 +101,7 @@ fn resource_part(arn: &str) -> Option<String> {
     arn.splitn(6, ':').nth(5).map(str::to_owned)
 }
 
+/// The index of each of a file's policies, by its JSON pointer.
 type PolicyIndex<'a> = BTreeMap<&'a str, usize>;
 
 /// Maps the ARN of each managed policy to the index of its default version.

@@ -162,6 +162,7 @@ impl PolicyFinder {
                     let pointer = format!("{pointer}/{}", escape_pointer_token(name));
                     let found_count = self.policies.len() + self.unreadable_policies.len();
                     self.visit(value, &pointer, &context.enter_field(name), quoting_depth);
+                    // If a field that should hold a policy has yielded nothing, a function may supply it.
                     let is_policy_field = name.ends_with("PolicyDocument") || name == "KeyPolicy";
                     if is_policy_field && found_count == self.policies.len() + self.unreadable_policies.len()
                     {
@@ -178,7 +179,7 @@ impl PolicyFinder {
                 let is_template = pointer.contains("/Fn::Sub");
                 let text = if is_template { &template::mask_variables(text) } else { text };
                 let nested_template =
-                    || pointer.ends_with("/TemplateBody").then(|| yaml::parse(text).ok())?;
+                    || if pointer.ends_with("/TemplateBody") { yaml::parse(text).ok() } else { None };
                 if let Some(embedded_json) = parse_embedded(text).or_else(nested_template) {
                     self.visit(&embedded_json.with_line(node.line), pointer, context, quoting_depth + 1);
                 } else if text.trim_start().starts_with('{') && text.contains("\"Statement\"") {
@@ -221,7 +222,11 @@ fn parse_embedded(text: &str) -> Option<Node> {
         return Node::parse(text).ok();
     }
     let is_encoded = text.get(..3).is_some_and(|start| start.eq_ignore_ascii_case("%7B"));
-    is_encoded.then(|| Node::parse(&percent_decode_str(text).decode_utf8().ok()?).ok())?
+    if !is_encoded {
+        return None;
+    }
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    Node::parse(&decoded).ok()
 }
 
 #[cfg(test)]

@@ -250,6 +250,7 @@ impl PolicyParser {
                 let mut names = BTreeSet::new();
                 fields.reverse();
                 fields.retain_mut(|(name, value)| {
+                    // `${}` stands for a key that is not known yet, so two of them need not be equal.
                     let is_last = names.insert(name.clone()) || name == "${}";
                     if is_last && value.as_str().is_some() {
                         return true;

@@ -84,6 +84,7 @@ impl<'n> Terraform<'n> {
             );
         }
 
+        // A state file, unlike the output of `terraform show`, has no addresses. The pointer stands in for one.
         for (index, node) in items(tree, "resources").iter().enumerate() {
             for (number, instance) in items(node, "instances").iter().enumerate() {
                 let pointer = format!("/resources/{index}/instances/{number}/attributes");
@@ -181,6 +182,7 @@ impl<'n> Terraform<'n> {
             indexes = with_suffix(index);
         }
         if indexes.is_empty() {
+            // The range holds every address that continues with `[`, since `\` is the next character in ASCII.
             let instances = |address: &String| {
                 self.indexes_by_address.range(format!("{address}[")..format!("{address}\\"))
             };

@@ -31,22 +31,15 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
         return Ok(vec![Outcome::not_applicable(format!("no {}", rule.paths.join(" or ")))]);
     }
 
-    let user_name = |id: u32| {
-        accounts.users.iter().find(|user_name| user_name.uid == id).map(|user_name| user_name.name.as_str())
-    };
-    let group_name = |id: u32| {
-        accounts
-            .groups
-            .iter()
-            .find(|group_name| group_name.gid == id)
-            .map(|group_name| group_name.name.as_str())
-    };
+    let user_name = |id: u32| accounts.users.iter().find(|user| user.uid == id).map(|user| user.name.as_str());
+    let group_name =
+        |id: u32| accounts.groups.iter().find(|group| group.gid == id).map(|group| group.name.as_str());
 
     // A group that does not exist on this system cannot own a file.
     let groups: Vec<_> = rule
         .groups
         .iter()
-        .filter(|name| accounts.groups.iter().any(|group_name| group_name.name == **name))
+        .filter(|name| accounts.groups.iter().any(|group| group.name == **name))
         .collect();
 
     let has_real_owners = facts.has_real_owners();
@@ -73,12 +66,14 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
         let current_owner = format_owner(&name_or_id(user_name(uid), uid), &name_or_id(group_name(gid), gid));
 
         let owner = rule.owner.clone();
-        let preferred_group = groups.first().map(|group_name| (*group_name).clone());
+        let preferred_group = groups.first().map(|name| (*name).clone());
         let expected_owner =
             format_owner(owner.as_deref().unwrap_or("*"), preferred_group.as_deref().unwrap_or("*"));
 
         // A setgid program, such as crontab, reads the file through its group once others cannot.
-        let needs_group = gid == 0 && node.mode & !mode & 0o005 != 0 && allowed_mode & 0o050 != 0;
+        let others_lose_access = node.mode & !mode & 0o005 != 0;
+        let group_may_have_access = allowed_mode & 0o050 != 0;
+        let needs_group = gid == 0 && others_lose_access && group_may_have_access;
         let keeps_group = !needs_group && groups.iter().any(|name| group_name(gid) == Some(name));
         let group =
             preferred_group.filter(|name| has_real_owners && !keeps_group && group_name(gid) != Some(name));
@@ -131,6 +126,7 @@ fn allowed_bits(rule: &AccessRule, node: &Node, group: Option<&str>) -> u32 {
     let mut mode_bits = rule.mode;
     // A pattern for files may also match a directory, which must stay searchable.
     if matches!(node.kind, NodeKind::Directory) && mode_bits & 0o111 == 0 {
+        // Allow the owner to write, and each class that may read to search.
         mode_bits |= 0o200 | ((mode_bits & 0o444) >> 2);
     }
     if rule.shared_with.as_deref().is_some_and(|name| Some(name) != group) {

@@ -39,8 +39,9 @@ pub(super) fn check(path: &str, options: &[String], facts: &Facts) -> Result<Out
         mounts.extend(unit);
     }
 
-    // A later mount hides earlier ones at the same path.
+    // A system without any mounts is not installed yet, so those of the init system are not checked either.
     let built_in_mount = if mounts.is_empty() { None } else { built_in_mount(path, facts) };
+    // A later mount hides earlier ones at the same path.
     let Some(mount) = mounts.iter().rfind(is_at_path).or(built_in_mount.as_ref()) else {
         let Some(other_mount) = mounts.first() else {
             return Ok(Outcome::not_applicable(

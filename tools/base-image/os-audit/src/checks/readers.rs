@@ -34,31 +34,35 @@ impl AccessChange {
         }
 
         let accounts = facts.accounts().ok()?;
+        // Root never loses access, so these return no name for ID 0.
         let user = |id| accounts.users.iter().find(|user| user.uid == id && id != 0).map(|user| &user.name);
         let group =
             |id| accounts.groups.iter().find(|group| group.gid == id && id != 0).map(|group| &group.name);
 
-        if let Some(reason) =
-            rule.owner.is_none().then(|| home_blocker(path, resolved, node, facts)).flatten()
+        if rule.owner.is_none()
+            && let Some(reason) = home_blocker(path, resolved, node, facts)
         {
             return Some(reason);
         }
 
-        // The remaining files are secrets that only root may read.
+        // Services may depend on a file that the rule lets everyone read, or that is in one of their directories. Any
+        // other file is a secret for root alone. And nobody loses a file that stays readable by everyone.
         let may_have_readers =
             rule.mode & 0o004 != 0 || SERVICE_DIRECTORIES.iter().any(|directory| is_within(path, directory));
         if !may_have_readers || self.mode & 0o004 != 0 {
             return None;
         }
 
+        // Three may lose access: an owner who is replaced, a group that is replaced or loses its bits, and the owner or
+        // group of a file inside a directory that others can no longer search.
         let owner = user(node.owner.0).filter(|name| self.owner.as_ref().is_some_and(|owner| owner != *name));
         let keeps_group = self.group.is_none() && self.mode & 0o050 != 0;
         let own_group = group(node.owner.1).filter(|_| node.mode & 0o050 != 0 && !keeps_group);
         let inner_reader = || {
-            let is_open =
+            let closes_directory =
                 matches!(node.kind, NodeKind::Directory) && node.mode & 0o001 != 0 && self.mode & 0o001 == 0;
             let names =
-                facts.system.list_directory(resolved).into_iter().filter(|_| is_open && rule.owner.is_some());
+                facts.system.list_directory(resolved).into_iter().filter(|_| closes_directory && rule.owner.is_some());
             names.filter_map(|name| facts.system.find(&format!("{resolved}/{name}"))).find_map(|(_, file)| {
                 let new_group = self.group.as_ref().or(group(node.owner.1));
                 user(file.owner.0)

@@ -75,7 +75,8 @@ pub(super) fn check(units: &[String], desired: ServiceState, facts: &Facts) -> R
     }
 
     let names = units.join(" or ");
-    Ok(match (should_be_enabled, !outcomes.is_empty()) {
+    let is_any_installed = !outcomes.is_empty();
+    Ok(match (should_be_enabled, is_any_installed) {
         (true, false) => {
             vec![
                 Outcome::pass_if(false)
@@ -128,6 +129,7 @@ fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
     } else {
         systemd_state(unit, facts)?
     };
+    // ufw's unit starts at boot even while the firewall is switched off in its configuration.
     let is_idle =
         unit == "ufw.service" && matches!(state, UnitState::Enabled(_)) && !init::is_ufw_enabled(system)?;
     Ok(if is_idle { UnitState::Disabled } else { state })
@@ -158,6 +160,7 @@ fn systemd_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
             return Ok(UnitState::Missing);
         }
         let name = init_script.trim_start_matches("/etc/init.d/");
+        // A System V start link is named `S`, two digits, and the name of the script.
         let links = system.glob("/etc/rc[2345].d/S[0-9][0-9]*");
         let link = links
             .into_iter()

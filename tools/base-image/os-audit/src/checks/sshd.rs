@@ -11,6 +11,10 @@ use crate::rules::ValueConstraint;
 const OTHER_DAEMONS: [&str; 4] =
     ["dropbear.service", "dropbear.socket", "tinysshd.service", "tinysshd.socket"];
 
+/// Two versions of OpenSSH that stand for an unknown one: a default that is the same in both applies to it too.
+const OLDEST_VERSION: (u32, u32) = (6, 0);
+const NEWEST_VERSION: (u32, u32) = (99, 0);
+
 pub(super) fn check(
     keyword: &str,
     expected: &ValueConstraint,
@@ -37,7 +41,7 @@ pub(super) fn check(
     };
     let default_value = match daemon.version {
         Some(version) => default_for(version),
-        None if default_for((6, 0)) == default_for((99, 0)) => default_for((99, 0)),
+        None if default_for(OLDEST_VERSION) == default_for(NEWEST_VERSION) => default_for(NEWEST_VERSION),
         None if line.is_none() => {
             return Err("not set, and the daemon's version is unknown".to_owned());
         }
@@ -127,7 +131,7 @@ fn is_valid(line: &sshd::Directive) -> bool {
         _ => &[],
     };
 
-    match sshd::default_value(&line.keyword, (99, 0)) {
+    match sshd::default_value(&line.keyword, NEWEST_VERSION) {
         Some("yes" | "no" | "prohibit-password") => {
             ["yes", "no"].iter().chain(other_values).any(|word| *word == value)
         }
@@ -136,6 +140,7 @@ fn is_valid(line: &sshd::Directive) -> bool {
     }
 }
 
+/// Returns the weak algorithms in a keyword's default list. A rule that only forbids items needs no others.
 fn weak_default_algorithms(keyword: &str, version: Option<(u32, u32)>) -> &'static str {
     let has_sha1_exchange = keyword == "kexalgorithms" && version.is_some_and(|version| version < (8, 2));
     if has_sha1_exchange { "diffie-hellman-group14-sha1" } else { "" }

@@ -123,11 +123,12 @@ fn parse_check(keys: &mut MappingReader, rule: &Field) -> Option<Check> {
         ("content", parse_content),
         ("setuid", parse_setuid),
         ("search", |field| {
-            let search = field.one_of(&[("world-writable", 0), ("unsticky", 1), ("unowned", 2)])?;
-            Some(Check::Search(
-                [FileSearch::WorldWritable, FileSearch::MissingStickyBit, FileSearch::Unowned][search]
-                    .clone(),
-            ))
+            let searches = [
+                ("world-writable", FileSearch::WorldWritable),
+                ("unsticky", FileSearch::MissingStickyBit),
+                ("unowned", FileSearch::Unowned),
+            ];
+            field.one_of(&searches).map(Check::Search)
         }),
         ("accounts", |field| field.one_of(&ACCOUNT_CHECKS).map(Check::Accounts)),
         ("sshd", |field| {

@@ -11,6 +11,8 @@ use super::{Confidence, keys};
 
 /// A reserved address that represents all clients that no pattern matches specifically.
 const ANY_CLIENT: &str = "240.99.99.99";
+/// A version after all releases of OpenSSH, which selects the newest defaults.
+const NEWEST_VERSION: (u32, u32) = (99, 0);
 const MATCH_CRITERIA: [&str; 9] =
     ["all", "user", "group", "host", "address", "localaddress", "localport", "rdomain", "version"];
 
@@ -87,7 +89,7 @@ impl<'a> Session<'a> {
     /// known default.
     pub(super) fn value(&self, keyword: &str) -> &'a str {
         let line = self.lines(keyword).first().map(|line| line.value.as_str());
-        line.or_else(|| sshd::default_value(keyword, (99, 0))).unwrap_or_default()
+        line.or_else(|| sshd::default_value(keyword, NEWEST_VERSION)).unwrap_or_default()
     }
 
     /// Returns a path or command, unless it is unset or `none`.
@@ -120,6 +122,7 @@ impl<'a> Session<'a> {
 
     /// Checks the lists of users and groups, and the settings that replace the shell.
     pub(super) fn check_admission(&self) -> Result<Confidence, &'static str> {
+        // Whether a list has a matching entry; `None` if the keyword is not set.
         let is_listed = |keyword, is_match: &dyn Fn(&str) -> bool| {
             let lines = self.lines(keyword);
             if lines.is_empty() {

@@ -142,8 +142,14 @@ impl<'a> Host<'a> {
             self.tree.stat(path).is_some_and(|stat| {
                 let is_member =
                     stat.group == account.user.gid || account.groups.iter().any(|(_, id)| *id == stat.group);
-                let shift = if stat.user == account.user.uid { 6 } else { 3 * u32::from(is_member) };
-                (stat.mode >> shift) & permission != 0
+                let granted_bits = if stat.user == account.user.uid {
+                    stat.mode >> 6
+                } else if is_member {
+                    stat.mode >> 3
+                } else {
+                    stat.mode
+                };
+                granted_bits & permission != 0
             })
         };
         account.user.uid == 0

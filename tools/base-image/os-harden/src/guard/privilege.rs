@@ -22,6 +22,7 @@ pub(super) struct Privilege {
 }
 
 /// Reads the sudoers policy, without the files that sudo ignores because of their name, owner or mode.
+/// Returns `None` if the main file exists, but this process cannot read it.
 pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
     let read_policy_file = |path: String| {
         let stat = host.tree.stat(&path)?;
@@ -35,6 +36,7 @@ pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
             read_policy_file(path.to_owned()).unwrap_or_default()
         }
         None if host.has_programs() => return Some(Sudoers::default()),
+        // A tree without programs is only an overlay of configuration files, so assume the usual policy below it.
         None => (String::new(), "%sudo, %wheel, %admin ALL=(ALL) ALL\n@includedir /etc/sudoers.d".to_owned()),
     };
 
@@ -165,6 +167,7 @@ fn may_run_su(host: &Host, account: &Account) -> bool {
     let pam_stack = host.read_text("/etc/pam.d/su").unwrap_or_default();
     let is_restriction = |line: &&str| {
         line.starts_with("auth")
+            // `required` or `requisite`
             && line.contains("requi")
             && line.contains("pam_wheel.so")
             && !line.contains("deny")
