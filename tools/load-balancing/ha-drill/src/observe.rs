@@ -150,6 +150,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         return Err(Error::invalid("reading arguments", "--deadline must be above 0"));
     }
 
+    // 40 random bits, which are the ten hexadecimal digits in the names of the objects.
     let id = getrandom::u64().expect("the system has random numbers") >> 24;
     let source = options.cluster.source()?;
     let mut observers = Vec::new();
@@ -171,7 +172,8 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         for observer in &mut observers {
             observer.clean_up(*options.deadline, &stop);
         }
-        return prepared.and(Err(Error::unavailable("starting the clients", stop.reason())));
+        prepared?;
+        return Err(Error::unavailable("starting the clients", stop.reason()));
     }
 
     let clock = Clock::start();
@@ -229,8 +231,10 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
     let error = errors
         .into_iter()
         .find_map(|(has_occurred, code)| if has_occurred { Some(code.to_owned()) } else { None });
-    let answer =
-        command_status.filter(|status| *status != 0).map_or(error.is_none().into(), Answer::ChildStatus);
+    let answer = match command_status {
+        Some(status) if status != 0 => Answer::ChildStatus(status),
+        _ => Answer::from(error.is_none()),
+    };
     out.emit(&DrillObservation {
         server,
         elapsed_ms: duration_ms(duration),

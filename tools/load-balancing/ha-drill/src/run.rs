@@ -222,6 +222,7 @@ impl Drill {
         )
     }
 
+    /// Runs the repair command, with retries, and waits until the service is healthy again.
     fn heal(&self, heal: Option<&[String]>) -> Result<(), String> {
         let mut retry =
             process::Retry::new(REPAIR_RETRY_DELAY, REPAIR_RETRY_DELAY).max_attempts(MAX_REPAIR_ATTEMPTS);

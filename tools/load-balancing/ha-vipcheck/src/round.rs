@@ -69,7 +69,7 @@ impl Checker {
         );
 
         let haproxy = self.haproxy.as_ref().map(|haproxy| haproxy.run(deadline));
-        // Before the URLs, since a silent API server uses up the time limit.
+        // The fallback is checked before the URLs, since a silent API server would use up the time limit.
         let may_need_fallback = !self.urls.is_empty() || haproxy.as_ref().is_some_and(|check| !check.ok);
         let fallback = if may_need_fallback { self.fallback.run(false, deadline).pop() } else { None };
         let fallback = fallback.map(|result| Check { name: "fallback".into(), ..result.check });
@@ -87,6 +87,8 @@ impl Checker {
             self.accept_any_url,
             self.api_down,
         );
+        // A node is degraded if only the API fails: haproxy and the local checks work, and so does the fallback URL. It
+        // then stays healthy, unless a peer reaches the API.
         let is_degraded = failure.is_some()
             && fallback.as_ref().is_some_and(|check| check.ok)
             && verdict::first_failure(&checks, haproxy.as_ref(), &[], false, ApiDownPolicy::Ok).is_none();

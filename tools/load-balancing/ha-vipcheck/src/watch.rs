@@ -124,8 +124,12 @@ impl Watcher<'_> {
                 || now >= self.processes_refreshed_at + PROCESS_REFRESH_INTERVAL
                 || self.all_processes_exited()
             {
-                retry_at = self.refresh_processes(any_exited, now, out).then_some(now).or(retry_at);
+                let needs_round = self.refresh_processes(any_exited, now, out);
+                if needs_round {
+                    retry_at = Some(now);
+                }
             }
+            // Each finished round has written a byte to end the wait. Its result is in the channel.
             while wake_reader.read(&mut [0; 64]).is_ok_and(|read| read > 0) {}
 
             if now >= next_round_at {
@@ -173,6 +177,7 @@ impl Watcher<'_> {
         // Round up to avoid busy-looping through the last millisecond.
         let timeout_ms = if remaining_time.is_zero() { 0 } else { remaining_time.as_millis() + 1 };
         let _ = poll(&mut fds, PollTimeout::try_from(timeout_ms).unwrap_or(PollTimeout::MAX));
+        // The descriptors after the first two are those of the processes.
         fds[2..].iter().any(|fd| fd.any().unwrap_or(false))
     }
 
@@ -232,6 +237,7 @@ impl Watcher<'_> {
             }
         };
 
+        // The result from `report_processes_exited` belongs to no round, so it is not counted as one.
         let is_process_exit = is_conclusive && verdict.checks.iter().any(|check| check.name == "process");
         if !is_process_exit {
             self.rounds_in_flight = self.rounds_in_flight.saturating_sub(1);

@@ -37,6 +37,8 @@ pub(crate) fn run(args: &ApplyArgs, stop: &StopSignal, out: &mut Out) -> cli::Re
     plan_apply::report_remaining(plan.changes().count(), &stale_findings, job.steps.out)
 }
 
+/// Runs all steps from `lock` to `verify`, and rolls a failed change back. If no file changes, it still reloads the
+/// daemons that may run an older configuration.
 fn install(
     job: &mut Job,
     args: &ApplyArgs,

@@ -247,9 +247,12 @@ fn count_servers_up(
     deadline: Instant,
 ) -> Result<BTreeMap<String, usize>, balancer::haproxy::Error> {
     let master = Socket::new(socket);
+    // `@1` addresses the current worker. The numbers of `show stat` select the proxy, the type of object (2 for
+    // backends, 4 for servers) and the server; -1 means all.
     let backends = master.execute("@1 show stat -1 2 -1 typed", deadline)?;
 
-    // A line such as `B.3.0.0.pxname.1:KNS:str:web` has the ID. A name could be a frontend's as well.
+    // The line `B.3.0.0.pxname.1:KNS:str:web` says that the backend `web` has the ID 3. Servers are requested by ID,
+    // because a frontend may have the same name.
     let id_unless_listener = |line: &str| {
         let name = line.split_once(".pxname.")?.1.splitn(4, ':').nth(3)?;
         line.split('.')

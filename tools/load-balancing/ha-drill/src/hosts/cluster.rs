@@ -29,7 +29,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// A kept connection might lead through the lost host.
+    /// Returns a new client, because a connection that is kept open might lead through the lost host.
     fn client(&self) -> cli::Result<Client> {
         Client::new(&self.config).context("reading the kubeconfig")
     }
@@ -135,7 +135,7 @@ pub(super) fn is_rescheduled(before: &Placement, now: &Placement, node: &str) ->
     !expected.is_empty() && expected.iter().all(|(name, count)| elsewhere(name) >= *count)
 }
 
-/// Fails unless all nodes and pods are ready. Jobs come and go.
+/// Fails unless all nodes and pods are ready. The pods of Jobs do not count, since they start and end at any time.
 pub(super) fn check_ready(placement: &Placement) -> cli::Result<()> {
     if let Some(node) = placement.nodes.iter().find(|node| !node.is_ready()) {
         return Err(Error::unavailable(format!("node {}", node.metadata.name), "not ready"));

@@ -149,11 +149,14 @@ struct Turn<'a> {
     /// The host's node; empty if it has none.
     node: String,
     has_endpoints: bool,
+    /// Whether the balancers use the host only as a backup for `BACKUP_PERIOD` after its return.
     returns_as_backup: bool,
+    /// The start of the fault or, until that has started, of the turn.
     started_at: Instant,
 }
 
 impl Turn<'_> {
+    /// Starts the fault, observes the cluster while it lasts, heals it, and waits for the recovery.
     fn run(&mut self, record: &mut DrillHost) -> Result<(), TurnError> {
         let stop = &self.drill.stop;
         if stop.sleep(WARM_UP) {
@@ -168,6 +171,7 @@ impl Turn<'_> {
             }
         }
 
+        // Heal even if the start has failed: it may have taken effect in part.
         self.fault.heal().map_err(|reason| ("not-healed", reason))?;
         start.map_err(|reason| ("not-injected", reason))?;
         let recovery = self.recover(record);
@@ -206,7 +210,7 @@ impl Turn<'_> {
         record.recovered_ms =
             Some(duration_ms(self.started_at.elapsed().saturating_sub(self.fault.duration)));
 
-        // The node's taints go a moment after it is ready.
+        // Wait before evicting: the node's taints are removed a moment after it is ready, and keep pods away till then.
         if !drill.stop.sleep(COOL_DOWN) {
             record.evicted = drill.cluster.spread_again(&self.before, &self.node)?;
         }

@@ -87,6 +87,7 @@ pub fn lint_files(tool: &str, files: &[SourceFile]) -> Result<Vec<Finding>, Vec<
 
     let order = |finding: &Finding| files.iter().position(|file| Some(&file.name) == finding.file.as_ref());
     findings.sort_by_key(|finding| (order(finding), finding.line));
+    // Map the lines of concatenated haproxy files back to the files that they came from.
     for finding in &mut findings {
         let file = files.iter().find(|file| Some(&file.name) == finding.file.as_ref());
         if let (Some(file), Some(line)) = (file, finding.line) {
@@ -225,7 +226,7 @@ impl Report<'_> {
     /// Adds a finding for a rule that is violated on `line`, or by the whole file if `line` is `None`.
     fn add_finding(&mut self, rule: &Rule, line: Option<u32>, current: impl Into<String>) {
         let non_empty =
-            |non_empty: &str| if non_empty.is_empty() { None } else { Some(non_empty.to_owned()) };
+            |text: &str| if text.is_empty() { None } else { Some(text.to_owned()) };
         self.findings.push(Finding {
             tool: self.tool.into(),
             target: self.file.into(),

@@ -253,7 +253,7 @@ fn lint_unicast_peers(instance: &Instance, members: &[RouterMember], report: &mu
         Some(_) => {}
     }
 
-    for peer_address in members.iter().filter_map(|(_, peer_address)| peer_address.source_address()) {
+    for peer_address in members.iter().filter_map(|(_, member)| member.source_address()) {
         if Some(peer_address) != instance.source_address() && !peers.contains(&peer_address) {
             report_at(
                 &MISSING_UNICAST_PEER,

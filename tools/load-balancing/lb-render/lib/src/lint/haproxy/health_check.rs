@@ -109,6 +109,7 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
         let from_rule = self.rule("send").and_then(|line| Some((line, line.value_after(field)?)));
         from_rule.or_else(|| {
             let option = self.proxy.option("httpchk")?;
+            // The line is `option httpchk URI`, or `option httpchk METHOD URI [VERSION]`.
             let value = match (field, option.word(3).is_empty()) {
                 ("uri", true) | ("meth", false) => option.word(2),
                 ("uri", false) => option.word(3),
@@ -125,6 +126,7 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
             return None;
         }
         if !self.uses_tls(server) {
+            // An API server responds to plain HTTP with status 400.
             return if self.accepts(400) == Some(false) { Some(Rejection::Plaintext) } else { None };
         }
 
@@ -177,6 +179,8 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
         } else if expect.value_after("string") == Some("ok") {
             status == 200
         } else {
+            // The regular expression is not run. The only case that is decided is an error status against a pattern for
+            // successes, such as `^2`, which does not match.
             let pattern = expect.value_after("rstatus")?.trim_start_matches(['^', '(']);
             if status < 400 || !pattern.starts_with('2') || pattern.contains('4') {
                 return None;

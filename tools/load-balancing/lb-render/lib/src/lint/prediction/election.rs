@@ -99,7 +99,8 @@ pub(super) fn failover_after_check(
         })
         .collect();
 
-    failing_checks.sort_by(|(_, _, left, ..), (_, _, right, ..)| left.total_cmp(right));
+    // The checks fail in the order of their longest detection time. The first that moves the address decides.
+    failing_checks.sort_by(|(_, _, left_max, ..), (_, _, right_max, ..)| left_max.total_cmp(right_max));
     let mut priority = master_node.priority;
     for (check, min, max, formula, explanation) in &failing_checks {
         // A check without a weight puts the instance into FAULT, which sends priority 0. A weight only lowers
@@ -116,6 +117,7 @@ pub(super) fn failover_after_check(
         };
 
         let Some((failover_min, failover_max)) = failover.outage_ms else { continue };
+        // A check whose result is unknown might fail at once.
         let min_detection_ms = if unknown_reason.is_some() { 0.0 } else { *min };
         let takeover = failover.explanation.trim_prefix(&master_node.name);
 
@@ -146,6 +148,8 @@ pub(super) fn failover_after_check(
 
 /// Predicts the failover when the master's priority drops to `priority`. A backup with a higher priority
 /// ignores the master's adverts until its own timer expires.
+///
+/// The explanation is the second half of a sentence, which `failover_after_check` begins.
 fn preemption(nodes: &[VrrpNode], master: usize, priority: i32) -> Outcome {
     let advert_ms = nodes[master].advert_ms;
     let can_preempt =

@@ -4,6 +4,9 @@ use std::net::IpAddr;
 
 use crate::lint::script::base_name;
 
+/// The letter of an option that has no short form. No argument can contain it.
+const NO_SHORT_OPTION: char = '\0';
+
 /// The predicted result of a health check during a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ProbeResult {
@@ -98,12 +101,12 @@ impl Probe {
             }
             "ha-vipcheck" => {
                 let timeout_ms =
-                    option_value(program_args, &["--timeout"], '\0').map_or(Some(800), parse_duration_ms);
+                    option_value(program_args, &["--timeout"], NO_SHORT_OPTION).map_or(Some(800), parse_duration_ms);
                 let tolerates_api_down = has_argument("--fallback-url")
-                    || option_value(program_args, &["--api-down-is"], '\0') == Some("ok");
+                    || option_value(program_args, &["--api-down-is"], NO_SHORT_OPTION) == Some("ok");
                 let unless_tolerated =
                     |result| if tolerates_api_down { ProbeResult::independent_of_api() } else { result };
-                if let Some(target) = option_value(program_args, &["--url"], '\0') {
+                if let Some(target) = option_value(program_args, &["--url"], NO_SHORT_OPTION) {
                     let probe = host.probe_url(target, ProbeResult::Fails(timeout_ms));
                     return Some(Self { when_api_down: unless_tolerated(probe.when_api_down), ..probe });
                 }
@@ -114,7 +117,7 @@ impl Probe {
                         when_killed: ProbeResult::Fails(Some(0)),
                         when_hung: ProbeResult::Fails(timeout_ms),
                         when_api_down: unless_tolerated(
-                            match option_value(program_args, &["--backend"], '\0') {
+                            match option_value(program_args, &["--backend"], NO_SHORT_OPTION) {
                                 None => ProbeResult::independent_of_api(),
                                 Some(name) if name.contains("api") => ProbeResult::Fails(Some(0)),
                                 Some(name) => {
@@ -140,7 +143,7 @@ impl Probe {
 }
 
 impl HostInfo {
-    /// Predicts the results of a request to `url`. `hung` is the result if the request reaches a hung
+    /// Predicts the results of a request to `url`. `when_hung` is the result if the request reaches a hung
     /// haproxy.
     fn probe_url(&self, url: &str, when_hung: ProbeResult) -> Probe {
         let (scheme, after_scheme) = url.split_once("://").unwrap_or(("http", url));
@@ -195,6 +198,7 @@ fn is_url(word: &str) -> bool {
 }
 
 /// Returns an option's value, in any of the forms `--max-time 2`, `--max-time=2`, `-m 2`, `-m2` and `-sm 2`.
+/// `short` is the option's letter, or `NO_SHORT_OPTION`.
 fn option_value<'a>(args: &'a [String], names: &[&str], short: char) -> Option<&'a str> {
     args.iter().enumerate().find_map(|(index, word)| {
         let next_arg = || args.get(index + 1).map(String::as_str);
