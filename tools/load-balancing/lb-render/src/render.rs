@@ -99,7 +99,8 @@ impl Renderer {
         let launchers = if setup.static_pod { &POD_TEMPLATES } else { &SERVICE_TEMPLATES };
         let watcher = if setup.watch { Some(&VIPCHECK_TEMPLATE) } else { None };
 
-        // The images of haproxy have upstream's fix.
+        // This unit drops the ICMP errors on which haproxy 2.6.12 polls in a busy loop. A static pod does not need
+        // it, because the images of haproxy have upstream's fix.
         let icmp_filter =
             if !setup.static_pod && !setup.listeners.is_empty() { Some(&LISTENERS_TEMPLATE) } else { None };
         let templates = [&HAPROXY_TEMPLATE, &KEEPALIVED_TEMPLATE, &SYSCTL_TEMPLATE]

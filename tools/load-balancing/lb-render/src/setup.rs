@@ -13,6 +13,9 @@ use values::cidr::Family;
 use crate::backlog::Backlog;
 use crate::listeners::{self, ListenerSetup};
 
+/// The `--timeout` of the check script in the template `keepalived.conf`.
+const SCRIPT_TIMEOUT_MS: u32 = 800;
+
 /// Rendering options that are not in the platform document.
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -114,6 +117,7 @@ impl std::error::Error for SetupError {}
 pub(crate) struct BalancerSetup {
     pub(crate) node: String,
     pub(crate) static_pod: bool,
+    /// Whether keepalived follows the track file of `ha-vipcheck --watch`, instead of running a check script.
     pub(crate) watch: bool,
     interface: String,
     port: u16,
@@ -121,6 +125,7 @@ pub(crate) struct BalancerSetup {
     vrid: u8,
     pub(crate) priority: u8,
     pub(crate) advert_ms: u32,
+    /// The advert interval in seconds, without trailing zeros.
     advert_s: String,
     pub(crate) preempt: bool,
     /// Whether there are both IPv4 and IPv6 VIPs.
@@ -155,7 +160,8 @@ struct FamilySetup {
     v6: bool,
     wildcard: &'static str,
     vip: IpAddr,
-    /// With the extra ones, and sorted, so that swapping two of them does not change the adverts.
+    /// `vip` and the extra VIPs of its family. They are sorted, so that swapping two of them in the document does
+    /// not change the adverts.
     addresses: BTreeSet<IpAddr>,
     bits: u8,
     source: IpAddr,
@@ -254,7 +260,7 @@ impl BalancerSetup {
         let detection = if self.watch {
             Detection::Watch { interval_ms, timeout_ms, fall }
         } else {
-            Detection::Script { interval_ms: interval_s * 1000, timeout_ms: 800, fall, weighted: false }
+            Detection::Script { interval_ms: interval_s * 1000, timeout_ms: SCRIPT_TIMEOUT_MS, fall, weighted: false }
         };
         Timing {
             version: VrrpVersion::V3,

@@ -52,6 +52,7 @@ pub(crate) fn set_state(
     out: &mut cli::Out,
 ) -> cli::Result {
     let ServerName { backend, server } = &args.name;
+    // Fail first if there is only `--stats-file`, through which no state can be set.
     haproxy.stats_socket()?;
     let server_before = fetch_server(haproxy, &args.name)?;
 
@@ -96,9 +97,10 @@ fn wait_for_sessions(haproxy: &Haproxy, name: &ServerName, max_sessions: u64) ->
         if sessions <= max_sessions {
             return Ok(Answer::Yes);
         }
-        if haproxy.deadline.saturating_duration_since(Instant::now()) <= POLL_INTERVAL * 2
-            || stop.sleep(POLL_INTERVAL)
-        {
+
+        // The next poll needs time for the pause and for its request.
+        let remaining_time = haproxy.deadline.saturating_duration_since(Instant::now());
+        if remaining_time <= POLL_INTERVAL * 2 || stop.sleep(POLL_INTERVAL) {
             cli::warn(format!("{}/{} still has {sessions} sessions", name.backend, name.server));
             return Ok(Answer::No);
         }

@@ -148,10 +148,12 @@ fn base_record(
     })
 }
 
+/// Completes the record of a probe with keepalived's state, and with the verdict that follows from both.
 pub(crate) fn add_verdict(record: Vip, options: &CheckArgs, keepalived: &LocalKeepalived) -> Vip {
     let instance = keepalived.instance(record.vip);
     let name = instance.map(|instance| instance.name.clone());
     let is_master = keepalived.is_master(record.vip);
+    // There is nothing to compare if neither this machine nor its keepalived has the address.
     let comparable_is_master = if record.local || instance.is_some() { is_master } else { None };
     let last_transition_at = instance.and_then(|instance| instance.last_transition);
     let history_source = options.state_file.as_deref().zip(name.as_deref());

@@ -99,7 +99,10 @@ fn secondary_of<'a>(
             && other.prefix == local.prefix
             && network(other) == Some(local_network)
     });
-    same_subnet.next().filter(|primary| *primary == local)?;
+    let primary = same_subnet.next()?;
+    if primary != local {
+        return None;
+    }
     same_subnet.find(|other| !to_remove.contains(other))
 }
 

@@ -125,12 +125,8 @@ impl<'a> Parser<'a> {
 
         let (_, function, argument) =
             *FUNCTIONS.iter().find(|entry| entry.0 == token).ok_or_else(|| unknown_identifier(token))?;
-        let parse_name = |parser: &mut Self| {
-            let parse_name = parser.take_while(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
-            Some(parse_name.to_owned()).filter(|parse_name| !parse_name.is_empty())
-        };
-        let backend = parse_name(self);
-        let server = if self.eat("/") { parse_name(self) } else { None };
+        let backend = self.parse_name();
+        let server = if self.eat("/") { self.parse_name() } else { None };
 
         self.require(")")?;
         let call_text = term_text[..term_text.len() - self.remaining_text().len()].trim_end();
@@ -145,6 +141,13 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Parses the name of a backend or server, if one follows.
+    fn parse_name(&mut self) -> Option<String> {
+        let name = self.take_while(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
+        if name.is_empty() { None } else { Some(name.to_owned()) }
+    }
+
+    /// Skips whitespace, and returns the text that is not parsed yet.
     fn remaining_text(&mut self) -> &'a str {
         let unread_text = &self.source_text[self.offset..];
         let trimmed_text = unread_text.trim_start();

@@ -26,6 +26,7 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
         script.probes.push(Probe::same_for_all_faults(&ProbeResult::Unknown(reason)));
     }
 
+    // The first probe that does not pass decides the result. If all pass, the last one gives the reason.
     let script_result = |select: fn(&Probe) -> &ProbeResult| {
         let deciding_result =
             script.probes.iter().map(select).find(|result| !matches!(result, ProbeResult::Passes(_)));
@@ -75,6 +76,7 @@ struct ScriptAnalyzer<'a> {
 
 impl ScriptAnalyzer<'_> {
     /// Analyzes statements up to the end. Returns the first line that is not understood as the error.
+    /// `has_errexit` is set if the shell ends at the first failing command, as with `set -e`.
     fn analyze(&mut self, lines: &[String], mut has_errexit: bool) -> Result<(), String> {
         let mut index = 0;
         while let Some(line) = lines.get(index) {
@@ -86,9 +88,11 @@ impl ScriptAnalyzer<'_> {
                     self.failing_functions
                         .push(line.split("()").next().unwrap_or_default().trim().to_owned());
                 }
+                // Skip the body, and the lines that open and close the function.
                 index += body_line_count + 2;
             } else if first_token == "if" {
-                index += self.analyze_if(line, following_lines)? + 2;
+                let body_line_count = self.analyze_if(line, following_lines)?;
+                index += body_line_count + 2;
             } else if first_token == "set" {
                 has_errexit |=
                     line.split_whitespace().any(|word| word.starts_with('-') && word.contains('e'));
@@ -165,7 +169,9 @@ impl ScriptAnalyzer<'_> {
         {
             let fails_afterwards = rest.get(fi_index + 1).is_some_and(|line| self.exits_with_failure(line));
             match (is_negated, is_simple) {
+                // `if ! check; then exit 1; fi`
                 (true, true) if body_fails => self.probes.push(probe),
+                // `if check; then exit 0; fi`, followed by `exit 1`
                 (false, true) if body.iter().any(|line| line == "exit 0") && fails_afterwards => {
                     self.probes.push(probe);
                 }
