@@ -61,8 +61,8 @@ enum CipherSuite {
 }
 
 impl Options {
-    /// Returns the user of a machine: its own, or else that of the options. Fails unless it has a password too,
-    /// or needs no login.
+    /// Returns the user of a machine: its own, or else that of the options. Fails if the user or the password is
+    /// missing. A local device such as `/dev/ipmi0` needs no login, and gets the empty user.
     pub(crate) fn user<'a>(&'a self, target: &'a ScrapeTarget) -> Result<&'a str> {
         if ipmi::is_local(&target.address) {
             return Ok("");

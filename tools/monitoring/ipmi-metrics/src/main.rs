@@ -131,6 +131,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let machines = args.targets.resolve(|host| host.bmc.as_ref().map(|bmc| bmc.address.to_string()))?;
+    // A missing login fails only its machine. If no machine has one, the first error ends the run.
     if machines.iter().all(|machine| args.access.user(machine).is_err()) {
         args.access.user(&machines[0])?;
     }

@@ -29,7 +29,7 @@ pub(crate) struct Access {
     legacy_ciphers: bool,
 }
 
-/// The way to one BMC.
+/// The URL and the connection settings of one BMC. With legacy ciphers, it also keeps the relay running.
 pub(crate) struct Route {
     pub(crate) url: String,
     pub(crate) options: ConnectOptions,
@@ -70,6 +70,7 @@ impl Access {
         Ok(Self { http, shared, legacy_ciphers })
     }
 
+    /// Returns the route to a machine. It uses the shared HTTP client unless the machine needs other settings.
     pub(crate) fn route(
         &self,
         machine: &ScrapeTarget,
@@ -81,14 +82,19 @@ impl Access {
         let options = ConnectOptions { credentials, deadline: cycle.deadline, ..self.shared.clone() };
         let mut url = redfish::base_url(&machine.address);
         let needs_relay = (self.legacy_ciphers || login.legacy_ciphers) && url.starts_with("https://");
-        if login.trust.is_none() && login.client_files.is_none() && !replaces_token && !needs_relay {
+        let has_own_certificates = login.trust.is_some() || login.client_files.is_some();
+        let needs_own_client = has_own_certificates || replaces_token || needs_relay;
+        if !needs_own_client {
             return Ok(Route { url, options, _relay: None });
         }
 
         let mut http = self.http_options(login).map_err(|error| login_failure(&error))?;
-        http.token.take_if(|_| replaces_token);
+        if replaces_token {
+            http.token = None;
+        }
         let relay = if needs_relay { Some(start_relay(&url, &http, cycle)?) } else { None };
         if let Some(relay) = &relay {
+            // The client sends plain HTTP to the relay's socket, and the relay adds TLS.
             url = url.replacen("https", "http", 1);
             http.unix_socket = Some(relay.socket());
             http.proxy = Proxy::Direct;

@@ -69,6 +69,8 @@ impl Relay {
                 });
             }
         });
+
+        // This thread drives the tasks above. It ends when the relay is dropped, which closes the channel.
         std::thread::Builder::new().spawn(move || runtime.block_on(stopped)).map_err(local_failure)?;
         Ok(relay)
     }

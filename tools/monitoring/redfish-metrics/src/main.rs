@@ -190,6 +190,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         is_resumable: args.watch.is_repeated() || args.state.path().is_some(),
     };
 
+    // A session stays open after the run only if the state file has its token. Otherwise it is ended below, with
+    // the settings of the last cycle.
     let mut last_access = None;
     let mut are_sessions_saved = false;
     let answer = args.watch.run(out, |cycle, out| {
@@ -320,7 +322,8 @@ fn read_machine(
     let session = sessions.and_then(|sessions| sessions.take(&machine.name));
     let opened = Bmc::open(&route.url, &route.options, session.clone());
 
-    // A BMC that is too busy to answer has not taken the logout either, and its session lives on.
+    // Keep the session if the BMC could not be opened. One that is too busy to respond has not received a logout
+    // either, so the session is still valid.
     if opened.is_err()
         && let Some(sessions) = sessions
         && let Some(session) = session

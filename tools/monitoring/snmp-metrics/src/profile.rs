@@ -314,6 +314,8 @@ fn scalar_text(field: &Field) -> Option<String> {
     }
 }
 
+/// Parses an OID. It is absolute if it starts with `1.3.6.` or a dot. Any other is appended to `base`, and for a
+/// scalar gets the instance `.0`.
 fn parse_oid(field: &Field, base: Option<&BaseOid>) -> Option<Oid> {
     let oid_text = scalar_text(field)?;
     let is_absolute = oid_text.starts_with("1.3.6.") || oid_text.starts_with('.');

@@ -53,8 +53,9 @@ pub(crate) fn read_profiles(
     Ok(())
 }
 
-/// Reads a profile, unless the agent has only its subtree: vendors put other devices below the same OID, and
-/// agents have stubs of MIBs. Returns whether the profile applies.
+/// Reads a profile, and returns whether it applies. It does not if nothing was measured and its values are absent;
+/// what was read is then discarded. An agent can have a profile's subtree without its values, because vendors put
+/// other devices below the same OID, and agents have stubs of MIBs.
 fn try_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> Result<bool> {
     let metric_count = reading.metrics.len();
     let missed_count = reading.missed_items.len();
@@ -84,10 +85,8 @@ fn matching_profiles<'a>(agent: &mut Agent, profiles: &'a [Profile]) -> Result<V
     let present_subtrees: BTreeSet<_> = subtrees
         .iter()
         .zip(next_bindings)
-        .filter(|(subtree, next_bindings)| {
-            next_bindings.as_ref().is_ok_and(|next_bindings| {
-                next_bindings.value.is_present() && next_bindings.oid.strip_prefix(subtree).is_some()
-            })
+        .filter(|(subtree, next)| {
+            next.as_ref().is_ok_and(|next| next.value.is_present() && next.oid.strip_prefix(subtree).is_some())
         })
         .map(|(subtree, _)| subtree)
         .collect();
@@ -111,10 +110,7 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
 
         for (oid, is_optional) in &columns {
             let is_present = rows.values().any(|cells| cells.contains_key(oid));
-            if !is_optional
-                && !is_present
-                && !failed_columns.iter().any(|(failed_columns, ..)| failed_columns == *oid)
-            {
+            if !is_optional && !is_present && !failed_columns.iter().any(|(failed_oid, ..)| failed_oid == *oid) {
                 let reason =
                     format!("no such value, but the profile {} names it for {}", profile.name, group.name);
                 failed_columns.push(((*oid).clone(), "absent", reason));
@@ -135,6 +131,7 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
 /// Returns all columns of a group, each with whether it is optional.
 fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
     let mut columns = BTreeMap::new();
+    // A column that is used several times is optional only if every use is.
     let mut add_column = |oid, is_optional| *columns.entry(oid).or_insert(true) &= is_optional;
     let labels = group.labels.iter().chain(&group.info_labels).map(|(_, column)| column);
     for Column { oid, is_optional, .. } in labels.chain(&group.state_column) {
@@ -167,8 +164,9 @@ fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
     columns
 }
 
-/// Copies the labels and settings of other tables into the rows that they apply to: those whose index starts
-/// with their own, or all rows for a scalar.
+/// Joins the columns that a group takes from outside its table, such as labels and limits, to the table's rows.
+/// A row gets the value whose index is the longest prefix of its own. A scalar, whose only index is 0, applies to
+/// all rows.
 fn inherit_cells<'a>(group: &Group, oids: &'a [Oid], rows: &mut BTreeMap<Vec<u32>, Cells<'a>>) {
     let Some(table) = &group.table else { return };
     let is_reading = |oid: &Oid| group.metrics.iter().any(|spec| spec.column.oid == *oid);
@@ -224,8 +222,12 @@ fn fetch_scalars<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'
         }
     }
 
-    let has_values = !cells.is_empty();
-    Ok((has_values.then_some((Vec::new(), cells)).into_iter().collect(), failed_columns))
+    // The scalars form a single row, whose index is empty.
+    let mut rows = BTreeMap::new();
+    if !cells.is_empty() {
+        rows.insert(Vec::new(), cells);
+    }
+    Ok((rows, failed_columns))
 }
 
 /// Converts all rows to metrics. Each row gets an `id` label that is unique across profiles.

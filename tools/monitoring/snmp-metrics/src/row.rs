@@ -186,15 +186,18 @@ fn set_meaning(metric: &mut Metric, column: &Column, text: &str) -> Result<(), S
     Ok(())
 }
 
-/// Converts a device's number to the metric's unit. Returns `None` for one that stands for none.
+/// Converts a device's number to the metric's unit. Returns `None` if the number means "no reading", or the row
+/// lacks a column that the conversion needs.
 fn convert(spec: &MetricSpec, cells: &Cells, number: f64) -> Option<f64> {
+    // `units` in `EntitySensorDataScale` (RFC 3433). Each step from there is a factor of 1000.
     const UNITS_PREFIX: f64 = 9.0;
 
     let factor = |column: &Option<Oid>, default| {
         column.as_ref().map_or(Some(default), |column| cells.get(column)?.to_f64())
     };
 
-    // Counters and sizes use their whole range; so do numbers that are scaled down.
+    // Only physical readings have placeholders such as -1, since counters and sizes use their whole range. A scaled
+    // number is checked without the metric's name, which leaves out the placeholders of its unit: 255 can be 25.5 °C.
     let is_physical =
         ["celsius", "percent", "rpm", "volts", "amperes", "watts"].contains(&spec.unit.as_str());
     let is_scaled = spec.scale.total_cmp(&1.0).is_ne() || spec.decimals.is_some();
@@ -208,6 +211,7 @@ fn convert(spec: &MetricSpec, cells: &Cells, number: f64) -> Option<f64> {
         3.0 * (factor(&spec.si_prefix, UNITS_PREFIX)? - UNITS_PREFIX) - factor(&spec.decimals, 0.0)?.max(0.0);
     let value = apply_scale(number * factor(&spec.multiplier, 1.0)?, spec.scale * 10_f64.powf(exponent));
     let is_fahrenheit = spec.fahrenheit.as_ref().is_some_and(|filter| matches_filter(filter, cells));
+    // Degrees Celsius, rounded to two decimals.
     let value = if is_fahrenheit { ((value - 32.0) * 500.0 / 9.0).round() / 100.0 } else { value };
 
     // A size that overflowed 31 bits is negative, and its real value is unknown.

@@ -124,6 +124,8 @@ impl AlarmState {
     /// Evaluates one value and updates its series. Returns `None` if there is nothing to report.
     pub(crate) fn evaluate(&mut self, metric: &Metric, limit: &Limit) -> Option<Finding> {
         let key = series_key(metric);
+        // An `unrated` part counts as inactive, unless it has a series from earlier values: then its health is lost,
+        // which is reported below.
         let has_lost_health = metric.state.as_deref() == Some(UNRATED) && self.series.contains_key(&key);
         if limit.ignore || metric.is_inactive() && !has_lost_health {
             let series = self.series.remove(&key).filter(|series| series.level > Level::Ok)?;
@@ -139,6 +141,7 @@ impl AlarmState {
         series.check = metric.name.replace('_', "-");
 
         let verdict = if limit.ignore_health { None } else { verdict(metric) };
+        // Whether the machine's verdict is enough to judge a metric that has no value.
         let is_rated = verdict.is_some_and(|health| limit.from_machine || health > Health::Ok);
         if metric.value.is_none() && !is_rated {
             let why = "the machine could not read it".to_owned();
@@ -160,6 +163,7 @@ impl AlarmState {
             return None;
         }
 
+        // The delay may hold the series below the value's level, so look up the limit of the level that is reported.
         let violated_limit =
             violation(previous_level, series.level).filter(|(level, _)| *level == series.level);
         let cause =
@@ -215,12 +219,15 @@ impl From<Health> for Level {
 impl Series {
     /// Moves to `level`: at once if it is better, and after `delay` if it is worse.
     fn advance(&mut self, level: Level, delay: Duration, now: u64) {
-        let is_pending =
-            level > self.level && now.saturating_sub(*self.worse_since.get_or_insert(now)) < delay.as_secs();
-        if !is_pending {
-            self.level = level;
-            self.worse_since = None;
+        if level > self.level {
+            let worse_since = *self.worse_since.get_or_insert(now);
+            if now.saturating_sub(worse_since) < delay.as_secs() {
+                return;
+            }
         }
+
+        self.level = level;
+        self.worse_since = None;
     }
 
     fn finding(&self) -> Finding {

@@ -212,7 +212,7 @@ impl LimitChecker<'_> {
             self.entry_has_matched[*index] = true;
         }
 
-        // Limits for the values of a target do not apply to this one.
+        // An entry with `above` or `below` is meant for the target's readings, so it does not apply to `scrape_up`.
         let limit = entry.map(|(_, limit)| limit).filter(|limit| limit.from_machine || limit.ignore);
         let limit = limit.unwrap_or(&default_limit);
         if !scrape.was_asked() {
@@ -244,8 +244,12 @@ impl LimitChecker<'_> {
 
     fn check_metric(&mut self, metric: &Metric, out: &mut Out) -> cli::Result<()> {
         self.alarms.parts.observe(metric);
-        let Some((index, limit)) = self.limits.find_match(metric).filter(|_| metric.name != PART_INFO) else {
-            self.unchecked_metrics += u64::from(metric.name != PART_INFO);
+        if metric.name == PART_INFO {
+            return Ok(());
+        }
+
+        let Some((index, limit)) = self.limits.find_match(metric) else {
+            self.unchecked_metrics += 1;
             return Ok(());
         };
         self.entry_has_matched[index] = true;

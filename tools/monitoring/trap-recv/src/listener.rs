@@ -26,7 +26,7 @@ pub(crate) struct Datagram {
     pub(crate) sender: SocketAddr,
     pub(crate) bytes: Vec<u8>,
     socket_index: usize,
-    /// Address for replies: `from` as the socket reported it, which may be IPv4-mapped.
+    /// Address for replies: `sender` as the socket reported it, which may be IPv4-mapped.
     reply_to: SocketAddr,
     reply_from: Option<LocalAddress>,
 }
@@ -74,6 +74,7 @@ impl Listeners {
                 let _ = setsockopt(&socket, sockopt::RcvBuf, &RECV_BUFFER_BYTES);
             }
 
+            // Have the kernel attach to each datagram the number of drops so far, and the address it was sent to.
             setsockopt(&socket, sockopt::RxqOvfl, &1).map_err(io::Error::from).context(&context)?;
             let option_result = match address {
                 SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true),
@@ -167,7 +168,8 @@ impl Listeners {
         });
         let to = SockaddrStorage::from(request.reply_to);
 
-        // The address may be a multicast group, or may have moved to another host.
+        // Sending from the request's destination fails if that is a multicast group, or has moved to another host.
+        // The kernel then chooses the source address.
         if sendmsg(
             socket.as_raw_fd(),
             &[IoSlice::new(bytes)],
@@ -183,7 +185,7 @@ impl Listeners {
 
     /// Returns the number of datagrams that the kernel has dropped since startup, and warns about new drops.
     pub(crate) fn report_drops(&mut self) -> u64 {
-        let total_drops = self.drops_by_socket.values().map(|total_drops| u64::from(*total_drops)).sum();
+        let total_drops = self.drops_by_socket.values().map(|drops| u64::from(*drops)).sum();
         if total_drops > self.reported_drops {
             let new_drops = total_drops - self.reported_drops;
             cli::warn(format!("{new_drops} messages are lost: they came faster than the output was read"));

@@ -93,7 +93,8 @@ impl<'a> Outputs<'a> {
         }
     }
 
-    /// Writes a trap or inform to the outputs that lack it.
+    /// Writes a trap or inform to the outputs that lack it. `state` is how far earlier transmissions of it have got;
+    /// the result is how far it has got now.
     fn deliver(
         &mut self,
         notification: &Notification,
@@ -122,6 +123,7 @@ impl<'a> Outputs<'a> {
         // Standard output still gets its traps; the sender of an inform will try again.
         if state == DeliveryState::New {
             self.counts.unwritten += 1;
+            // Warn ever more rarely, so that a full disk does not flood the log.
             if self.counts.missing().is_power_of_two() {
                 cli::warn(format!("{error}; entries that are missing so far: {}", self.counts.missing()));
             }

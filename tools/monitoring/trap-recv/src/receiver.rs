@@ -46,6 +46,9 @@ const UNKNOWN_ENGINE_IDS: u32 = 4;
 const WRONG_DIGESTS: u32 = 5;
 const DECRYPTION_ERRORS: u32 = 6;
 
+/// The start of the local engine ID (RFC 3411): the enterprise number 0 with its top bit set, and the format "octets".
+const ENGINE_ID_PREFIX: &[u8] = &[0x80, 0, 0, 0, 5];
+
 impl Receiver {
     pub(crate) fn new(users: Users) -> Self {
         // Hash the machine ID, so that the engine ID is stable but does not reveal it.
@@ -53,7 +56,7 @@ impl Receiver {
         let digest = files::sha256_hex(&[b"trap-recv", &machine_id[..]].concat());
         Self {
             users,
-            engine_id: [&[0x80, 0, 0, 0, 5][..], &digest.as_bytes()[..24]].concat(),
+            engine_id: [ENGINE_ID_PREFIX, &digest.as_bytes()[..24]].concat(),
             clock: LocalClock::start(),
             remote_clocks: RemoteClocks::default(),
             salt: getrandom::u64().expect("the system has random numbers"),

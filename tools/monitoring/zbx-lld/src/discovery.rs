@@ -89,6 +89,7 @@ impl Target {
             None
         };
 
+        // Each scrape adds one row of its own, so equal counts mean that there are no other values.
         let empty_reason = if self.rows.len() == self.scrape_count {
             Some(SkipReason {
                 message: self.partial_reason.clone().unwrap_or_else(|| "it has no values".to_owned()),
@@ -110,6 +111,7 @@ impl Target {
                 None
             }
         });
+        // Of several rows with the same key, the last one stays.
         let rows: BTreeMap<_, _> = kept_rows.chain(self.derived_rows).chain(self.rows).collect();
         Ok(rows.into_values().collect())
     }

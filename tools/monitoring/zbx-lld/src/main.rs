@@ -109,8 +109,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
     let mut state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let has_state = args.state.path().is_some();
-    let (targets, passthrough) =
-        read_input(args, (has_state && args.passthrough).then_some(&mut state.parts))?;
+    let known_parts = if has_state && args.passthrough { Some(&mut state.parts) } else { None };
+    let (targets, passthrough) = read_input(args, known_parts)?;
     let target_count = targets.len();
     let mut printed_count = 0;
     if target_count == 0 {
@@ -118,6 +118,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 
     for (name, target) in targets {
+        // A partial reading is completed with the rows of the state. Without a state, it gets no discovery.
         let partial_reason = if has_state { None } else { target.partial_reason.clone() };
         let earlier_rows = if target.partial_reason.is_some() { state.rows.get(&name) } else { None };
         let earlier_rows = earlier_rows.map(|json| serde_json::from_str::<Vec<Row>>(json)).transpose();
@@ -165,6 +166,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// Reads the input. Returns the metrics by target, and the records to print with `--passthrough`.
+/// With `parts`, it also tracks which parts are present, and adds their metric `part_present` to both.
 fn read_input(
     args: &Args,
     mut parts: Option<&mut KnownParts>,

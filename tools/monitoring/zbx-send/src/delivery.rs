@@ -32,8 +32,8 @@ pub(crate) struct Delivery {
     routes: BTreeMap<String, Route>,
 }
 
-/// Request that tests whether an item exists. It has no value, so Zabbix stores nothing. That would clear an
-/// item's "not supported" state, so such an item gets its reason again.
+/// Request that tests whether an item exists. It has no value, so Zabbix stores nothing. But a request without a
+/// value clears the state "not supported". So if the item's latest value set that state, the probe repeats it.
 #[derive(Serialize)]
 struct Probe<'a> {
     host: &'a str,
@@ -107,7 +107,7 @@ impl Delivery {
                 self.locate(&batch, route.as_ref())?;
                 return Ok(batch);
             }
-            // The group gives the hosts of a failed proxy to another one, which the configured servers name.
+            // A proxy group gives the hosts of a failed proxy to another one. Ask the configured servers which one.
             Err(error) if route.is_some() => {
                 self.routes.retain(|_, known_route| *known_route != route);
                 self.locate(&batch, None)?;
@@ -116,7 +116,9 @@ impl Delivery {
             Err(error) => return Err(error),
         };
 
-        // Zabbix redirects by the first host alone, and drops the values of hosts that other proxies monitor.
+        // Zabbix reports only how many values it has dropped. If the items that are known to be missing do not explain
+        // that number, hosts may have moved: Zabbix redirects by the first host alone, and drops the values of hosts
+        // that other proxies monitor.
         if self.values_of_unknown_items(&batch).len() != failed {
             if route.is_some() {
                 self.routes.retain(|_, known_route| *known_route != route);
@@ -124,6 +126,7 @@ impl Delivery {
             self.locate(&batch, route.as_ref())?;
         }
 
+        // The values of hosts with another route are sent again. All other dropped values have no item.
         let (local, mut to_resend): (Vec<_>, Vec<_>) =
             batch.into_iter().partition(|value| self.route(&value.host) == route.as_ref());
         let failed = failed.saturating_sub(to_resend.len());
@@ -172,6 +175,7 @@ impl Delivery {
     /// Probes which of the values' items Zabbix lacks, and updates `unknown_items`.
     fn find_unknown_items(&mut self, proxy: Option<&Address>, values: &[&Value]) -> Result<()> {
         let mut seen_items = BTreeSet::new();
+        // The latest value of each item.
         let items: Vec<_> = values
             .iter()
             .copied()

@@ -50,6 +50,10 @@ fn invalid_field(field: &str, reason: impl Into<String>) -> RowError {
 }
 
 /// Converts lines to values, using the `--key` and `--host` patterns for metrics.
+///
+/// It also derives a `part_health` value from each sensor that has a health. These are held back until their scrape
+/// is finished, since several readings may share an item. The caller collects them with `take_finished_healths` after
+/// each line, and calls `finish_scrape` first if it cannot wait for more input.
 #[derive(Debug)]
 pub(crate) struct ValueParser {
     key_template: KeyTemplate,
@@ -64,6 +68,9 @@ pub(crate) struct ValueParser {
 }
 
 const NANOS_PER_SECOND: u32 = 1_000_000_000;
+/// The `state` of a usable value, and of one that makes its item "not supported".
+const STATE_NORMAL: u8 = 0;
+const STATE_NOT_SUPPORTED: u8 = 1;
 /// "Not supported" reason for an item whose sensor could not be read.
 const UNREADABLE_REASON: &str = "the machine has no value for it";
 
@@ -182,9 +189,11 @@ impl ValueParser {
         let (clock, ns) = self.timestamp(Some(&metric.time), None, None)?;
         let (value, state) = match metric.value {
             // Exponent notation is shorter, and as exact, for very large and very small values.
-            Some(value) if value != 0.0 && !(1e-6..1e15).contains(&value.abs()) => (format!("{value:e}"), 0),
-            Some(value) => (value.to_string(), 0),
-            None => (UNREADABLE_REASON.to_owned(), 1),
+            Some(value) if value != 0.0 && !(1e-6..1e15).contains(&value.abs()) => {
+                (format!("{value:e}"), STATE_NORMAL)
+            }
+            Some(value) => (value.to_string(), STATE_NORMAL),
+            None => (UNREADABLE_REASON.to_owned(), STATE_NOT_SUPPORTED),
         };
 
         Ok(Value {
@@ -204,14 +213,14 @@ impl ValueParser {
         let key = row.key.filter(|key| !key.is_empty()).ok_or_else(|| missing_field("key"))?;
         let (clock, ns) = self.timestamp(row.time.as_deref(), row.clock.map(RawValue::get), row.ns)?;
         let state = match row.state.map(RawValue::get) {
-            None | Some("0" | "null" | "\"0\"") => 0,
-            Some("1" | "\"1\"") => 1,
+            None | Some("0" | "null" | "\"0\"") => STATE_NORMAL,
+            Some("1" | "\"1\"") => STATE_NOT_SUPPORTED,
             Some(_) => return Err(invalid_field("state", "0 or 1, if the item is not supported")),
         };
 
         let (value, state) = match row.value.map(RawValue::get) {
             None => return Err(missing_field("value")),
-            Some("null") => (UNREADABLE_REASON.to_owned(), 1),
+            Some("null") => (UNREADABLE_REASON.to_owned(), STATE_NOT_SUPPORTED),
             Some(text) => (unquote(text), state),
         };
         Ok(Value { host, key, value, clock, ns, state, is_optional: false })

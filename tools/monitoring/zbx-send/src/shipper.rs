@@ -51,6 +51,8 @@ struct Batch {
 }
 
 /// State of one run: the current batch, the spool, the sender and the counters.
+///
+/// Call `ship_all`, and then `finish`. If `ship_all` fails, call only `report_unknown_items`.
 pub(crate) struct Shipper<'a> {
     args: &'a Args,
     parser: ValueParser,
@@ -358,6 +360,7 @@ impl<'a> Shipper<'a> {
         Ok(value_counts_by_item.is_empty())
     }
 
+    /// Resends the dropped values until Zabbix accepts them, sending fails, or `--discovery-timeout` runs out.
     fn await_items(&mut self) {
         let mut retry = Retry::new(AWAIT_ITEMS_BACKOFF.0, AWAIT_ITEMS_BACKOFF.1)
             .stop(Arc::clone(&self.stop))

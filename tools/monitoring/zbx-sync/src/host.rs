@@ -91,6 +91,7 @@ impl Host {
         Ok(host)
     }
 
+    /// Adds an entry of the list format. The first interface of each type is the default one.
     fn add_listed(&mut self, ListedEntry { r#type, content }: ListedEntry) {
         if let Content::Tag { tag, value } = &content {
             return self.add_tag(tag, value);
@@ -174,18 +175,22 @@ impl Host {
     /// Returns whether zbx-sync manages an entry. A host without `MANAGED_MACRO` is either from an earlier
     /// release, which managed all entries, or is being handed over.
     fn is_managed(&self, section: Section, name: &str) -> bool {
-        if is_bookkeeping(section, name)
-            || section == Section::Interfaces && INTERFACE_TYPES.iter().all(|(kind, ..)| *kind != name)
-        {
+        let is_extra_interface =
+            section == Section::Interfaces && INTERFACE_TYPES.iter().all(|(kind, ..)| *kind != name);
+        if is_bookkeeping(section, name) || is_extra_interface {
             return false;
         }
 
         let is_owner_tag = section == Section::Tags && name.starts_with(&format!("{OWNER_TAG}="));
-        is_owner_tag
-            || match self.macro_value(MANAGED_MACRO) {
-                Some(hashes) => hashes.contains(&short_hash(section.name(), name)),
-                None => self.get(Section::Tags, &format!("{OWNER_TAG}=")).is_none(),
-            }
+        if is_owner_tag {
+            return true;
+        }
+        if let Some(hashes) = self.macro_value(MANAGED_MACRO) {
+            return hashes.contains(&short_hash(section.name(), name));
+        }
+
+        let is_handed_over = self.get(Section::Tags, &format!("{OWNER_TAG}=")).is_some();
+        !is_handed_over
     }
 
     fn managed_entries(&self) -> impl Iterator<Item = (&(Section, String), &Entry)> {
@@ -198,7 +203,7 @@ impl Host {
     }
 
     /// Returns whether this host has every managed entry of `desired`, and no managed entry that `desired`
-    /// lacks.
+    /// lacks. If `desired` has a pre-shared key, this host must also require one.
     pub(crate) fn satisfies(&self, desired: &Self) -> bool {
         desired.managed_entries().all(|(key, entry)| {
             self.entries

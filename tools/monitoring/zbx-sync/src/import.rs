@@ -88,10 +88,13 @@ fn has_difference(object: &ChangedObject, defaults: &[(&str, &str)]) -> bool {
     let is_unchanged = |Changes { added, removed, updated }| {
         added.is_empty() && removed.is_empty() && !updated.iter().any(|child| has_difference(child, defaults))
     };
+    let before = object.before.as_ref().map(|before| normalised(before, defaults));
+    if before != Some(normalised(&object.after, defaults)) {
+        return true;
+    }
+
     let mut children = object.children.values().filter(|child| child.is_object());
-    object.before.as_ref().map(|before| normalised(before, defaults))
-        != Some(normalised(&object.after, defaults))
-        || !children.all(|child| Changes::deserialize(child).is_ok_and(is_unchanged))
+    !children.all(|child| Changes::deserialize(child).is_ok_and(is_unchanged))
 }
 
 fn normalised(object: &Value, defaults: &[(&str, &str)]) -> Value {

@@ -13,6 +13,13 @@ use crate::snmp_v3;
 /// The bit of `tls_connect` and `tls_accept` for a pre-shared key.
 const TLS_PSK: u8 = 2;
 
+// The `type` of a macro.
+const TEXT_MACRO: &str = "0";
+const SECRET_MACRO: &str = "1";
+const VAULT_MACRO: &str = "2";
+/// The `type` of a JMX interface, the only one that `INTERFACE_TYPES` lacks.
+const JMX_INTERFACE: &str = "4";
+
 /// Builder for the request that creates or updates one host.
 pub(crate) struct Request<'a> {
     pub(crate) desired_host: &'a Host,
@@ -44,6 +51,7 @@ impl Request<'_> {
                     parameters[field] = value;
                 }
             }
+            // The key is not available. For a new host, `new_host` has recorded that.
             _ if self.live_host.is_some() => self.lost_secrets.push("its earlier pre-shared key".to_owned()),
             _ => {}
         }
@@ -95,10 +103,12 @@ impl Request<'_> {
 
         let live_macro = self.live_host.and_then(|live| live.host.get(Section::Macros, name));
         let (kind, value) = match &entry.content {
-            Some(Content::Text { value }) => ("0", Some(value)),
-            Some(Content::Vault { vault }) => ("2", Some(vault)),
-            _ if !entry.renew && live_macro.is_some_and(|live| live.content == entry.content) => ("1", None),
-            _ if self.secrets.contains_key(name) => ("1", self.secrets.get(name)),
+            Some(Content::Text { value }) => (TEXT_MACRO, Some(value)),
+            Some(Content::Vault { vault }) => (VAULT_MACRO, Some(vault)),
+            _ if !entry.renew && live_macro.is_some_and(|live| live.content == entry.content) => {
+                (SECRET_MACRO, None)
+            }
+            _ if self.secrets.contains_key(name) => (SECRET_MACRO, self.secrets.get(name)),
             _ => {
                 self.lost_secrets.push(name.to_owned());
                 return None;
@@ -116,14 +126,15 @@ impl Request<'_> {
     /// field but its address, its port and managed SNMP v3 settings.
     fn interface(&mut self, name: &str, entry: &Entry) -> Option<Value> {
         let Some(Content::Interface { address, port }) = &entry.content else { return None };
-        let kind =
-            INTERFACE_TYPES.iter().find(|(kind, ..)| name.starts_with(kind)).map_or("4", |(_, kind, _)| kind);
-        let live_interface =
-            self.live_host.and_then(|live_interface| live_interface.host.get(Section::Interfaces, name));
+        let known_type = INTERFACE_TYPES.iter().find(|(kind, ..)| name.starts_with(kind));
+        let kind = known_type.map_or(JMX_INTERFACE, |(_, kind, _)| kind);
+        // The default interface of a type is named by the type alone. The others are numbered, as in `snmp 2`.
+        let is_numbered = name.contains(' ');
+        let live_interface = self.live_host.and_then(|live| live.host.get(Section::Interfaces, name));
         let manual_fields = live_interface.unwrap_or(entry);
         let mut params = json!({
             "type": kind,
-            "main": if name.contains(' ') { "0" } else { "1" },
+            "main": if is_numbered { "0" } else { "1" },
             "useip": manual_fields.useip.as_deref().unwrap_or("1"),
             "dns": manual_fields.dns.as_deref().unwrap_or_default(),
             "ip": address,
@@ -149,6 +160,7 @@ impl Request<'_> {
         Some(params)
     }
 
+    /// Removes the passwords of which a plan or journal has only a placeholder, and records them as lost.
     fn drop_redacted(&mut self, fields: &mut Fields) {
         let redacted_fields = fields.iter().filter(|(_, value)| *value == REDACTED);
         self.lost_secrets.extend(redacted_fields.map(|(field, _)| field.clone()));

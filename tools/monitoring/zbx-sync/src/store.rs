@@ -124,7 +124,7 @@ impl Store {
             names.remove(&entry.name);
         }
 
-        // It is in no records, and a run without --cluster-template must not prune it.
+        // The host `cluster NAME` is in no records, and a run without --cluster-template must not prune it.
         names.retain(|name| clusters.iter().all(|cluster| *name != records::cluster_host_name(cluster)));
         let mut unlisted_names = Vec::new();
         for name in names {
@@ -147,8 +147,9 @@ impl Store {
             return Ok(None);
         }
 
-        let remaining_checks =
-            &self.server.checks("template.get", &templates)? & &self.server.checks("host.get", &[name])?;
+        let template_checks = self.server.checks("template.get", &templates)?;
+        let host_checks = self.server.checks("host.get", &[name])?;
+        let remaining_checks = &template_checks & &host_checks;
         if remaining_checks.is_empty() {
             return Ok(None);
         }
@@ -256,6 +257,7 @@ impl ObjectServer for Store {
         Ok(findings)
     }
 
+    /// A host is a copy on another server if the audit log has changes of it, but none near the time of the apply.
     fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
         let Some(live_host) = self.server.host(name)? else { return Ok(true) };
         let applied_at = applied_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();

@@ -104,6 +104,7 @@ pub(super) fn run(server: &Server, group_id: Option<&str>, ignored: &str) -> Opt
 }
 
 fn has_recipient(server: &Server, group_id: Option<&str>, ignored: &str) -> Result<bool> {
+    // The enabled actions for the events of triggers.
     let query = json!({
         "output": ["name"], "filter": {"eventsource": 0, "status": 0},
         "selectFilter": "extend", "selectOperations": "extend",

@@ -9,6 +9,16 @@ use zabbix::Api;
 use super::read_secret;
 
 pub(super) const ENABLED: &str = "0";
+// The `type` of a media type.
+const EMAIL_TYPE: &str = "0";
+const WEBHOOK_TYPE: &str = "4";
+/// A bit for each of the six severities.
+const ALL_SEVERITIES: &str = "63";
+// The `gui_access` and the `permission` of a user group.
+const INTERNAL_LOGIN: &str = "1";
+const NO_LOGIN: &str = "3";
+const READ_ONLY: &str = "2";
+
 const WEBHOOK_SCRIPT: &str =
     "var message = JSON.parse(value), url = message.url, request = new HttpRequest();
 delete message.url;
@@ -18,8 +28,9 @@ request.post(url, JSON.stringify(message));
 if (request.getStatus() < 200 || request.getStatus() > 299) throw 'status ' + request.getStatus();
 return 'OK';";
 
-/// Fills in one of two bodies, whose texts that start with `$` name a field. The start follows from the problem's age, such as
-/// `1h 2m 3s`, since Zabbix gives a time only in a zone that it does not name.
+/// Posts one of the two `BODIES` that [`webhook_type`] defines before it: for an open problem, or for a resolved one.
+/// A text in the body that starts with `$` is replaced with the field of that name. The start time is computed from
+/// the problem's age, such as `1h 2m 3s`, since Zabbix gives a time only in a zone that it does not name.
 const FORMAT_SCRIPT: &str = "var fields = JSON.parse(value), request = new HttpRequest(), isOver = fields.status === 'RESOLVED';
 fields.id = fields.host + '/' + fields.id;
 fields.level = fields.severity >= 4 ? 'critical' : 'warning';
@@ -53,7 +64,8 @@ const PLACEHOLDERS: WebhookFields = WebhookFields {
     ends_at: "$ends_at",
     routing_key: "$routing_key",
 };
-/// An outside service that is down has its own way to say so; it does not mean that Zabbix is.
+/// Requests the heartbeat's URL, if there is one. A failure is only logged: it shows that the outside service is
+/// down, and not that Zabbix is.
 const HEARTBEAT_SCRIPT: &str = "var url = JSON.parse(value).url;
 try { if (url) new HttpRequest().get(url); } catch (error) { Zabbix.log(3, 'the heartbeat has not reached its URL'); }
 return 'OK';";
@@ -75,11 +87,12 @@ fn media_type(kind: &str) -> Value {
 
 pub(super) fn mail_type(mail: &Mail, login: Option<&Login>, api: &Api) -> Result<Value> {
     let server = super::mail_server::find(mail)?;
+    // Zabbix numbers the modes in this order.
     let security =
         ["none", "starttls", "tls"].iter().position(|name| *name == mail.security).unwrap_or_default();
     let credentials = login.and_then(|login| login.user.as_deref().zip(login.password.as_deref()));
 
-    let mut fields = media_type("0");
+    let mut fields = media_type(EMAIL_TYPE);
     fields["smtp_server"] = server.host.into();
     fields["smtp_port"] = server.port.to_string().into();
     fields["smtp_helo"] = mail.from.rsplit('@').next().into();
@@ -109,7 +122,7 @@ fn read_url(source: &str) -> Result<String> {
 }
 
 fn script_type(script: &str, parameters: &[(&str, &str)]) -> Value {
-    let mut fields = media_type("4");
+    let mut fields = media_type(WEBHOOK_TYPE);
     fields["script"] = script.into();
     fields["parameters"] =
         parameters.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
@@ -157,11 +170,13 @@ pub(super) fn heartbeat_type(source: Option<&str>) -> Result<Value> {
 
 /// Returns a user's address, for all severities and at all times.
 pub(super) fn medium(type_id: Option<&str>, address: &Value) -> Value {
-    json!({"mediatypeid": type_id, "sendto": address, "active": ENABLED, "severity": "63", "period": "1-7,00:00-24:00"})
+    json!({"mediatypeid": type_id, "sendto": address, "active": ENABLED, "severity": ALL_SEVERITIES,
+        "period": "1-7,00:00-24:00"})
 }
 
 /// Zabbix tells a user only of hosts that they may read. Only the heartbeat's user needs to log in.
 pub(super) fn user_group(host_group_id: Option<&str>, may_log_in: bool, api: &Api) -> Value {
     let rights = if api.has_template_groups() { "hostgroup_rights" } else { "rights" };
-    json!({"users_status": ENABLED, "gui_access": if may_log_in { "1" } else { "3" }, rights: [{"id": host_group_id, "permission": "2"}]})
+    let gui_access = if may_log_in { INTERNAL_LOGIN } else { NO_LOGIN };
+    json!({"users_status": ENABLED, "gui_access": gui_access, rights: [{"id": host_group_id, "permission": READ_ONLY}]})
 }

@@ -56,6 +56,8 @@ impl Level {
         }
     }
 
+    /// Returns the conditions on the severity. With `AND` all must hold, so a level is a range; otherwise they are
+    /// alternatives, so it is a list.
     fn conditions(self, evaluation: &str) -> Vec<Value> {
         match self {
             Self::Any => vec![condition(SEVERITY, AT_LEAST, WARNING)],
@@ -122,6 +124,7 @@ impl Filter {
             return None;
         }
 
+        // A route without tags takes every problem of its level, which is the same as excluding no tags.
         let tags = tags(route);
         let selection =
             if tags.is_empty() { Selection::WithNoneOf(tags) } else { Selection::WithAnyOf(tags) };
@@ -148,7 +151,7 @@ impl Filter {
         conditions.push(condition(HOST_GROUP, EQUALS, host_group_id));
         conditions.extend(self.level.conditions(evaluation));
 
-        // The Linux template's problems have none of a route's tags.
+        // Only a selection by exclusion could admit the ignored problems, since they have none of a route's tags.
         if evaluation == AND {
             conditions.extend(IGNORED_PROBLEMS.map(|name| condition(EVENT_NAME, LACKS, name)));
         }

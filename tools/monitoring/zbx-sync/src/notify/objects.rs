@@ -59,6 +59,8 @@ fn role_and_password(server: &Server) -> Result<Value> {
 }
 
 /// Brings objects into line, and collects the changes. Unless `is_writing`, it only plans them.
+///
+/// Call `ensure` for every desired object first: `remove_others` deletes those that it was not called for.
 pub(super) struct Objects<'a> {
     pub(super) server: &'a Server,
     is_writing: bool,
@@ -201,7 +203,8 @@ impl<'a> Objects<'a> {
     }
 }
 
-/// A copy that somebody has made, such as `… 2`, is not ours.
+/// Whether zbx-sync gives an object a name with this text after the common prefix. A user's copy, such as `… 2`,
+/// has another suffix, and must not be deleted.
 fn is_own_suffix(suffix: &str) -> bool {
     let words: Vec<_> = suffix.split_whitespace().collect();
     let rest = if let ["route", _, rest @ ..] = &words[..] { rest } else { &words };

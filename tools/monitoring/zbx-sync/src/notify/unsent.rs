@@ -107,7 +107,8 @@ impl Recipient {
 
 impl Problem {
     fn new(event: Event, trigger: &Trigger) -> Self {
-        // The recovery expressions of `Bareplane platform` only delay an end, and its triggers have this tag.
+        // A trigger without a recovery expression (mode 0) fires again as long as its cause lasts. So do those of
+        // `Bareplane platform`, which have the tag `area`: their recovery expressions only delay the end.
         let follows_state = trigger.recovery_mode == "0" || event.tags.iter().any(|tag| tag.name == "area");
         Self { is_reopenable: trigger.manual_close == "1" && follows_state, event }
     }
@@ -140,8 +141,8 @@ pub(super) struct Unsent<'a> {
 }
 
 impl Unsent<'_> {
-    /// A problem that is acknowledged has reached a person. One that is silenced has no messages yet, so it counts only if
-    /// the recipients have just changed.
+    /// Returns the open problems that a recipient lacks, except acknowledged ones, which have reached a person.
+    /// A silenced problem has no messages yet, so it counts only if the recipients have just changed (`has_changes`).
     fn find(&self, has_changes: bool) -> Result<Vec<Problem>> {
         if self.recipients.is_empty() || self.host_group_id.is_none() {
             return Ok(Vec::new());
@@ -219,6 +220,7 @@ impl Unsent<'_> {
             earlier = self.find(has_changes)?;
         }
 
+        // A problem that has just opened may still get its messages. Only those that stay unsent during a pause count.
         pause(ACTION_DELAY, context)?;
         let earlier_ids: BTreeSet<_> = earlier.iter().map(|problem| &problem.event.id).collect();
         let mut problems = self.find(has_changes)?;
