@@ -29,12 +29,13 @@ pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>>
     for node in yaml::kubectl::parse_all(text)? {
         let mut document = node.value;
         let app_name = document["metadata"]["name"].as_str().unwrap_or_default();
-        let reason = match () {
-            () if document["apiVersion"] != API_VERSION || document["kind"] != KIND && !is_set(&document) => {
-                format!("not an {KIND} or {SET_KIND} of {API_VERSION}")
-            }
-            () if app_name.is_empty() => "an application needs a name".to_owned(),
-            () => find_unset_field(&document).unwrap_or_default(),
+        let has_known_kind = document["kind"] == KIND || is_set(&document);
+        let reason = if document["apiVersion"] != API_VERSION || !has_known_kind {
+            Some(format!("not an {KIND} or {SET_KIND} of {API_VERSION}"))
+        } else if app_name.is_empty() {
+            Some("an application needs a name".to_owned())
+        } else {
+            find_unset_field(&document)
         };
 
         let problem = |message| Problem {
@@ -44,7 +45,7 @@ pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>>
             message,
             hint: None,
         };
-        if !reason.is_empty() {
+        if let Some(reason) = reason {
             problems.push(problem(reason));
             continue;
         }

@@ -136,8 +136,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Command::PlanApply(command) => {
-            // The files are parsed before the cluster is contacted; the API server then validates the
-            // documents.
+            // `run` first calls the closure that parses the file, and then `open_store`, which has the API server
+            // validate the documents. These cells pass the results of the first to the second.
             let parsed_documents = RefCell::new(Vec::new());
             let document_name = RefCell::new(None);
             let open_store = |cluster: &ClusterArgs, run_context: &RunContext| {
@@ -165,6 +165,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 }
 
+/// Returns the path for the annotation `bareplane/file`; `None` for standard input or a pipe.
 fn file_name(input: &Input) -> Option<String> {
     let Input::File(path) = input else { return None };
     let is_named = path.is_file() && !path.starts_with("/dev");

@@ -126,7 +126,9 @@ fn outdated_status(app: &Application) -> Option<&'static str> {
     let is_hydrated = hydration.is_some_and(|hydration| hydration.phase == "Hydrated");
     let is_compared =
         hydration.is_some_and(|hydration| app.status.sync.revisions().contains(&hydration.hydrated_commit));
-    if !is_hydrated || !is_compared && hydrator.hydrate_to.is_none() {
+    // With a staging branch, Argo CD reads the hydrated commit only once someone has promoted it.
+    let awaits_comparison = !is_compared && hydrator.hydrate_to.is_none();
+    if !is_hydrated || awaits_comparison {
         Some("the hydrated commit has not arrived yet")
     } else {
         None
@@ -156,6 +158,8 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
         return Progress::Pending(reason.to_owned());
     }
 
+    // A failed sync is final if the user waits for the operation itself, or for a state that no running sync will
+    // bring about. In both cases, another sync that is already requested may still succeed.
     let needs_sync = conditions.sync || !conditions.revisions.is_empty();
     let last_operation = conditions.release_operation(app);
     if let Some(last_operation) = last_operation
@@ -168,9 +172,9 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
 
     let has_arrived = conditions.matches_revisions(app, &revisions);
     // While hooks and earlier waves run, the health is still that of the previous release.
-    let is_deployed =
-        has_arrived && is_synced && !last_operation.is_some_and(OperationState::is_running_early_hook)
-            || last_operation.is_some() && !app.is_syncing();
+    let is_running_early_hook = last_operation.is_some_and(OperationState::is_running_early_hook);
+    let has_sync_ended = last_operation.is_some() && !app.is_syncing();
+    let is_deployed = (has_arrived && is_synced && !is_running_early_hook) || has_sync_ended;
     if conditions.health && status.health.status == "Degraded" && is_deployed {
         return Progress::Degraded(status.health.message.clone());
     }

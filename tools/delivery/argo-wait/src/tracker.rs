@@ -154,6 +154,7 @@ impl<'a> Tracker<'a> {
         }
 
         let is_synced = app.status.sync.status == "Synced";
+        // No request is needed if a sync of this release is running, or has succeeded and is still in effect.
         let is_served = self.conditions.release_operation(app).is_some_and(|operation| {
             ["Running", "Terminating"].contains(&operation.phase.as_str())
                 || operation.phase == "Succeeded" && (is_synced || app.is_syncing())

@@ -54,17 +54,18 @@ impl<'a> Waiter<'a> {
         while !self.should_stop() {
             let started_at = Instant::now();
             let mut wake_at = None;
+            // `None` is an outage of the server, and `Some(None)` an application that does not exist.
             match self.tolerate_outage(self.backend.get(name))? {
                 Some(Some(app)) if tracker.refresh_once(&app)? => continue,
                 Some(Some(app)) => {
                     tracker.update(&app, self.git_clone.as_mut(), out)?;
                     let deadline = self.next_deadline(tracker.degraded_deadline());
                     let stream = if tracker.verdict.is_none() {
-                        Some(self.backend.watch(name, &app, deadline))
+                        self.backend.watch(name, &app, deadline)
                     } else {
                         None
                     };
-                    for app in stream.flatten().into_iter().flatten() {
+                    for app in stream.into_iter().flatten() {
                         tracker.update(&app, self.git_clone.as_mut(), out)?;
                         // The degraded timeout may expire before the watch ends.
                         if tracker.verdict.is_some()

@@ -144,6 +144,7 @@ fn changed_lines(before: &[u8], after: &[u8]) -> Changes {
     let before = line_hashes(before);
     let after = line_hashes(after);
     let added = &after - &before;
+    // The hashes of removed lines are inverted, so that removing a line differs from adding it.
     if added.is_empty() { before.difference(&after).map(|hash| !hash).collect() } else { added }
 }
 
@@ -164,7 +165,7 @@ fn line_hashes(content: &[u8]) -> Changes {
         }
 
         document += u64::from(line.starts_with(b"---"));
-        // A list may have the same indentation as its key.
+        // A list may have the same indentation as its key, so an item counts as half a column deeper.
         let depth = 2 * (line.len() - line.trim_ascii_start().len()) + usize::from(text.starts_with(b"- "));
         while parents.last().is_some_and(|(parent_depth, _)| *parent_depth >= depth) {
             parents.pop();

@@ -55,7 +55,7 @@ pub(crate) struct Git<'a> {
 impl Git<'_> {
     pub(crate) fn init(&self) -> Result<(), FailureReason> {
         self.run_local(&["init", "--quiet"])?;
-        // Both sides of a merge request append to a release log, and both lines are true.
+        // Both sides of a merge may have appended to a release log. That is no conflict: keep the lines of both.
         let info = self.dir.join(".git/info");
         let attributes = format!("*{} merge=union\n", app_files::release_log::SUFFIX);
         std::fs::create_dir_all(&info)

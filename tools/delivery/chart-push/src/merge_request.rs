@@ -131,7 +131,8 @@ impl<'a> MergeRequestClient<'a> {
         self.client.send(request, self.run_context.deadline)?.error_for_status()?.json(MAX_RESPONSE_BYTES)
     }
 
-    /// Without `--api`, a server that lacks GitLab's API is asked as Gitea, which answers 405 there.
+    /// Lists the requests. While the kind of server is unknown, it tries GitLab's API and then Gitea's, and
+    /// remembers which one worked. Gitea responds to GitLab's path with 405.
     fn query(&self, filter: Filter) -> Result<Vec<MergeRequest>, http_client::Error> {
         let is_not_found = |error: &http_client::Error| {
             matches!(error, http_client::Error::Status { status: 404 | 405, .. })

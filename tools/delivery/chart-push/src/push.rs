@@ -23,6 +23,10 @@ use crate::transport::GitTransport;
 /// The initial and the maximum delay between attempts while the server is unavailable.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 
+// The exit statuses that a shell has for these cases.
+const STATUS_USAGE: u8 = 2;
+const STATUS_NOT_FOUND: u8 = 127;
+
 /// The final outcome of an attempt, which needs no retry.
 enum PushOutcome {
     /// The branch has the commit.
@@ -174,6 +178,7 @@ impl Pusher<'_> {
         let start_point = self.fetch()?;
         self.start_point = Some(start_point.clone());
         let tip = start_point.unmerged_tip.as_ref().unwrap_or(&start_point.target_tip);
+        // The previous attempt may have succeeded, with only its response lost.
         if let Some(commit) = self.last_pushed.take().filter(|commit| self.git.contains(tip, &commit.id)) {
             return Ok(PushOutcome::Pushed(commit));
         }
@@ -266,6 +271,7 @@ impl Pusher<'_> {
     }
 
     /// Edits the target's current files, merged with the pending changes of the source branch.
+    /// The inner error is an outcome that ends the run: a failed command, or a conflict.
     fn edit_from(&mut self, start: &StartPoint) -> Result<Result<Edit, PushOutcome>, FailureReason> {
         let Some(source_tip) = &start.unmerged_tip else {
             self.git.checkout(&start.target_tip)?;
@@ -313,7 +319,7 @@ impl Pusher<'_> {
 
     /// Runs the command; returns its standard output, or the status it failed with.
     fn run_command(&mut self) -> Result<Result<Vec<u8>, u8>, FailureReason> {
-        let [name, args @ ..] = self.args.command.as_slice() else { return Ok(Err(2)) };
+        let [name, args @ ..] = self.args.command.as_slice() else { return Ok(Err(STATUS_USAGE)) };
         let mut program = self.git.command(name);
         program.args(args);
         if self.args.plan {
@@ -326,7 +332,7 @@ impl Pusher<'_> {
         let output = match self.git.run(program, b"") {
             Err(reason) if reason.code == "missing" => {
                 self.command_stderr = format!("chart-push: starting {reason}\n").into_bytes();
-                return Ok(Err(127));
+                return Ok(Err(STATUS_NOT_FOUND));
             }
             output => output?,
         };
@@ -490,6 +496,7 @@ impl Pusher<'_> {
 /// others.
 fn race_backoff(attempt_time: Duration, lost_races: u32) -> Duration {
     let max_delay = attempt_time * if lost_races == 1 { 2 } else { 16 };
+    // `backoff_delay` returns 50 to 100 % of its argument, so the difference is between zero and `max_delay`.
     process::backoff_delay(2 * max_delay, 2 * max_delay, 1).saturating_sub(max_delay)
 }
 

@@ -130,7 +130,8 @@ impl Renderer<'_> {
         });
     }
 
-    /// Writes a stage, inside the lock of its environment if it needs one.
+    /// Writes a stage, inside the lock of its environment if it needs one. `has_when` is false if an enclosing
+    /// stage already has the `when` block.
     fn write_locked_stage(
         &self,
         writer: &mut BlockWriter,
@@ -233,7 +234,8 @@ impl Renderer<'_> {
         write_post(writer, stage);
     }
 
-    /// Returns the steps that pull the images which need a login. It ends before the stage's commands start.
+    /// Returns the steps that pull the images which need a login. Each login ends with its pull, so the stage's
+    /// commands cannot use it.
     fn pull_steps(&self, stage: &Stage) -> Vec<String> {
         let images = stage.image.iter().chain(stage.services.iter().map(|service| &service.image));
         let steps = images.filter_map(|image| {
@@ -241,7 +243,7 @@ impl Renderer<'_> {
             let id = groovy::quote(self.pipeline.pull_credentials.get(&host)?);
             let url = if host == "docker.io" { "index.docker.io/v1/" } else { &host };
             let url = groovy::quote(&format!("https://{url}"));
-let image = groovy::quote(image);
+            let image = groovy::quote(image);
             Some(format!("withDockerRegistry(url: {url}, credentialsId: {id}) {{ script {{ docker.image({image}).pull() }} }}"))
         });
         steps.collect()

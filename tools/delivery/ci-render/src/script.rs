@@ -33,12 +33,15 @@ impl Script {
         let mut command = String::new();
         let mut offset = 0;
 
+        // The items are copied character by character, because the parser reports offsets in characters. Each
+        // separator ends a list such as `A && B`, after which a status check is inserted if the list needs one.
+        // If the list starts with tests, its other commands and the check are put in braces.
         for (index, item) in items.iter().enumerate() {
             let mut is_complete = false;
             for character in item.chars().chain(['\n']) {
                 command.push(character);
                 offset += 1;
-                let group_start = separators.peek().and_then(|it| conditional_start(it, &parsed.pipelines));
+                let group_start = separators.peek().and_then(|next| conditional_start(next, &parsed.pipelines));
                 if group_start == Some(offset) {
                     command += " {";
                 }
@@ -58,7 +61,8 @@ impl Script {
                 }
             }
 
-            // The `echo` between two commands would overwrite the status.
+            // An item is joined with the next one if it is incomplete, or if the next one reads its status: the
+            // `echo` that a CI system puts between two commands would overwrite that.
             let reads_status =
                 |next: &String| ["$?", "${?", "PIPESTATUS"].iter().any(|name| next.contains(name));
             if items.get(index + 1).is_none_or(|next| is_complete && !reads_status(next)) {
@@ -76,6 +80,7 @@ impl Script {
     }
 }
 
+/// Whether a status check must follow the list that ends at `separator`.
 fn needs_check(separator: &Separator, pipelines: &[Pipeline]) -> bool {
     let list = &pipelines[separator.pipelines.clone()];
     let is_last = separator.pipelines.end == pipelines.len();
@@ -100,13 +105,14 @@ fn hides_failure(list: &[Pipeline]) -> bool {
     })
 }
 
-/// Returns the offset of `A && B` in `TEST && A && B`, where a group keeps the status check from the test.
+/// Returns the offset of `A && B` in `TEST && A && B`, if that part is put in braces together with its status check.
+/// The check then runs only if the test was true, so that a false test does not fail the stage.
 fn conditional_start(separator: &Separator, pipelines: &[Pipeline]) -> Option<usize> {
     let list = &pipelines[separator.pipelines.clone()];
     let commands = &list[list.iter().position(|pipeline| !is_test(pipeline))?..];
     let is_chain = commands.iter().all(|pipeline| pipeline.and_end.is_some());
     let is_last = separator.pipelines.end == pipelines.len();
-    commands[0].and_end.filter(|_| is_chain && !is_last && needs_check(separator, pipelines))
+    if is_chain && !is_last && needs_check(separator, pipelines) { commands[0].and_end } else { None }
 }
 
 fn ends_with_exit(list: &[Pipeline]) -> bool {
@@ -122,7 +128,10 @@ fn condition_warning(separator: &Separator, pipelines: &[Pipeline]) -> Option<St
     let is_lookup =
         matches!(first.stages.first()?.words.first().map(String::as_str), Some("command" | "which" | "type"));
     let effect = if needs_check(separator, pipelines) && conditional_start(separator, pipelines).is_none() {
-        (is_test(first) || is_lookup).then_some("fails the stage; use `if` for a condition")?
+        if !is_test(first) && !is_lookup {
+            return None;
+        }
+        "fails the stage; use `if` for a condition"
     } else {
         let is_condition = separator.bypasses_errexit && is_test(first) && !ends_with_exit(list);
         if !is_condition {

@@ -102,12 +102,14 @@ impl Assignment {
         }
     }
 
-    /// Adds the key to the file's first document.
+    /// Adds the key to the file's first document. In an Argo CD application, a Helm value is added to the values of
+    /// its only source that has any.
     pub(crate) fn create(&self, file: &mut EditedFile) -> cli::Result<()> {
         let Self { path, new_value, .. } = self;
         file.is_matched = true;
         file.edit(|editor, documents| {
             let Some(root) = documents.roots().next() else { return editor.create(None, path, new_value) };
+            // `kind` is set if the document keeps its values below `spec`, and the path would add a key beside that.
             let kind = readers::rejects_top_level_key(root, path);
             let mut scopes = scope::own_scopes(root);
             let is_helm_value =

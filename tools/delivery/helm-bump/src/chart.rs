@@ -58,6 +58,8 @@ pub(crate) fn edit_charts(
         return Err(Error::invalid("reading arguments", reason));
     }
 
+    // Both lists are indexed like `files`, and matter only for charts: whether the edits apply to the chart, and
+    // whether one of its files has changed.
     let selects_all = charts.len() == 1 || !files.iter().any(|file| file.is_matched);
     let mut is_selected = vec![selects_all; files.len()];
     let mut has_changes = vec![false; files.len()];

@@ -110,6 +110,7 @@ impl<'a> Environment<'a> {
     /// Withdraws the running release, and returns to the last one that ran and is not withdrawn.
     pub(crate) fn roll_back(mut self, out: &mut Out) -> cli::Result {
         let context = format!("rolling back {}", self.args.image);
+        // Fail early if the file has no release of the image.
         releases::running(&self.file, &self.helm, &self.image)?;
         self.history.refuse_shallow_clone()?;
 
@@ -124,6 +125,7 @@ impl<'a> Environment<'a> {
         }
 
         let timeline = &self.history.timeline;
+        // A rollback withdraws either one build, which is a digest, or a version, which is a tag with all its builds.
         let has_only_rebuilds = self.named.tag.is_none() && timeline.earlier(false).is_empty();
         let is_one_build =
             self.named.digest.is_some() || has_only_rebuilds || timeline.has_moving_tag(&running);
@@ -198,6 +200,7 @@ impl<'a> Environment<'a> {
             ))
     }
 
+    /// Sets the release in the environment's files, records it in the log, and writes both.
     fn deploy(
         mut self,
         action: Action,
@@ -238,6 +241,7 @@ impl<'a> Environment<'a> {
     }
 
     /// If the chart's defaults have the release's tag or digest, returns a renderer whose defaults have another version.
+    /// With it, the environment's file has to set the release itself instead of inheriting it.
     fn with_masked_defaults(&self, release: &Release) -> cli::Result<Option<Helm>> {
         let Some(chart) = self.helm.find_chart(&self.file, &Overrides::new()) else { return Ok(None) };
         let Some(text) = &chart.defaults else { return Ok(None) };
@@ -326,6 +330,7 @@ pub(crate) fn allow(name: &str, chart: &ChartArgs, path: &Path, out: &mut Out) -
     let mut change = Change::begin(&[path.to_owned()])?;
     let file = EditedFile::read(&Input::File(path.to_owned()))?;
     let helm = chart.helm(RenderMode::Auto)?;
+    // Fail early if the file does not have the image.
     releases::in_effect(&file, &helm, &image)?;
 
     let mut history = History::read(&file, chart, &helm, &image)?;

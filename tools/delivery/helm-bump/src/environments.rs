@@ -144,7 +144,8 @@ fn check_environment(
     let list = |releases: &[Release]| releases.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let change = format!("{} would change too, from {} to {}", file.name, list(&before), list(&after));
 
-    // The layers above the edited file decide whether the environment has a version of its own.
+    // The environment has a version of its own if it keeps another tag than the new one, or if a layer above the
+    // edited file sets a version.
     let mut has_own_version = before
         .iter()
         .zip(&after)

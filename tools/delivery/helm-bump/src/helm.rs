@@ -182,6 +182,7 @@ impl Chart<'_> {
 
         let mut overrides = self.overrides.clone();
         let mut values = self.helm.extra_values.clone();
+        // An extra template prints the merged values, which `Rendering::values` reads.
         let values_template = format!("{VALUES_PREFIX}{{{{ toJson .Values }}}}\n");
         overrides.insert(self.directory.join("templates/helm-bump-values.yaml"), values_template.into());
 
@@ -219,7 +220,9 @@ impl Chart<'_> {
             ":{{.Values.image.tag|default.Chart.AppVersion}}",
             ":{{default.Chart.AppVersion.Values.image.tag}}",
         ];
-        fallbacks.iter().find(|fallback| templates.contains(**fallback))?;
+        if !fallbacks.iter().any(|fallback| templates.contains(*fallback)) {
+            return None;
+        }
 
         let path = self.directory.join("Chart.yaml");
         let text =

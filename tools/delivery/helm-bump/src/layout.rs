@@ -1,5 +1,8 @@
 //! Finds the places of an image by the layouts that charts, Kustomize and Argo CD use.
 //!
+//! A [`Place`] is the key that holds the image's version. A mapping may describe several images, whose keys differ in
+//! a prefix, here called the family: `sidecarImage` and `sidecarImageTag` have the family `sidecar`.
+//!
 //! ```yaml
 //! image: registry.lan/shop/api:1.4
 //! image: {registry: registry.lan, repository: shop/api, tag: "1.4", digest: ""}
@@ -73,7 +76,9 @@ impl<'v> Finder<'v, '_> {
             return None;
         }
         let global_path = Path::default().join_key("global").join_key("image");
-        Self { section: self.values.section(&global_path)?, ..*self }.place_at("repository")?;
+        let global = Self { section: self.values.section(&global_path)?, ..*self };
+        // Give up unless `global.image` names this image.
+        global.place_at("repository")?;
         Some(Place::split(self.values, self.section, None, "tag"))
     }
 
@@ -93,6 +98,7 @@ impl<'v> Finder<'v, '_> {
         }
 
         let is_listed = section.is_list && section.path.last_key() == Some("images");
+        // Under a key whose name does not tell its role, the form or the position of the text must show an image.
         let (role, family) = match key::classify(key) {
             Some((role @ (Role::Repository | Role::Name | Role::Image), family)) => (role, family),
             _ if scalar.origin == Origin::Parameter && (has_version || name.contains('/'))
@@ -111,6 +117,7 @@ impl<'v> Finder<'v, '_> {
             return None;
         }
 
+        // A plain `name` is that of an image only in a section about images.
         let names_image = role != Role::Name || key != "name" || section.is_about_images();
         let version_key = || if names_image { self.sibling(Role::Version, &family) } else { None };
         let combined = || Place::combined(values, section, key);

@@ -23,7 +23,9 @@ pub(crate) struct Place<'v> {
     pub(crate) section: &'v Section<'v>,
     /// The key, which the section may lack.
     pub(crate) key: String,
+    /// Whether the key holds the whole reference, and not only the tag.
     is_combined: bool,
+    /// Whether the edited file sets the image's name, in another key.
     has_name_in_file: bool,
     /// The keys whose digest the chart uses, if they are not empty.
     digest_keys: Vec<&'v str>,
@@ -167,7 +169,9 @@ impl<'v> Place<'v> {
 
     /// Fails if a digest would keep the old image running.
     pub(crate) fn check_pins(&self, file: &str, image: &Reference) -> cli::Result<()> {
-        let Some(key) = self.pins().nth(usize::from(image.digest.is_some())) else { return Ok(()) };
+        // A new digest replaces the first pin, so only a further one would stay.
+        let replaced_count = usize::from(image.digest.is_some());
+        let Some(key) = self.pins().nth(replaced_count) else { return Ok(()) };
         let path = self.path_of(key);
         let (location, create_option) = match &self.section.scalars[key].node {
             Some((_, node)) => (format!("line {}: ", node.line), ""),
@@ -252,6 +256,7 @@ pub(crate) fn write(
     for place in places {
         for (key, text) in place.assignments(image, style) {
             match place.section.scalars.get(key).and_then(|scalar| scalar.node.as_ref()) {
+                // Places can share a node through an alias. It is written once.
                 Some((path, node)) if written_offsets.insert(node.range.start) => {
                     editor.set_string(path, node, &text)?;
                 }

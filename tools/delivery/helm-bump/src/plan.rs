@@ -100,6 +100,7 @@ impl Planner<'_> {
             })?;
         }
 
+        // An assignment that no values file has is tried in the charts. If they lack it too, it is created or fails.
         let first_values_file = files.iter().position(|file| !file.is_chart);
         let mut sets_chart_version = false;
         for (assignment, _) in
@@ -151,6 +152,7 @@ impl Planner<'_> {
                 let record_count = file.changed_values.len();
                 let options = SetOptions { all_sources: true, as_string: true };
                 file.edit(|editor, documents| assignment.apply(editor, documents, options))?;
+                // The first edit has already recorded the new value.
                 file.changed_values.truncate(record_count);
             }
         }

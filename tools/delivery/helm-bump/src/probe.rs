@@ -45,10 +45,13 @@ pub(crate) fn find_places<'v>(
     for _ in 0..MAX_ROUNDS {
         let Some(rendering) = render_with_markers(chart, file, before, &candidates, &marker) else { break };
         let other_images = rendering.images.iter().filter(|image| image.name != name);
+        // The candidates whose marker also reached another image.
         let shared: BTreeSet<_> =
             other_images.filter_map(|image| Some(split_marker(image, &marker)?.0)).collect();
         let mut markers: Vec<_> =
             rendering.uses(name).into_iter().filter_map(|image| split_marker(image, &marker)).collect();
+        // A key can appear with several affixes, and the map below keeps the last. So sort those that fit the new tag
+        // to the end, and the longest of them last.
         markers.sort_by_key(|(_, (prefix, suffix))| {
             (new_tag.starts_with(prefix) && new_tag.ends_with(suffix), prefix.len() + suffix.len())
         });

@@ -122,6 +122,8 @@ impl<'n> Values<'n> {
         section.is_list = is_list;
         section.node = if layer.is_editable { Some(node) } else { None };
 
+        // A later scalar replaces an earlier one, so merged mappings come first, the weakest of them at the start.
+        // `is_own` is set for a scalar that can be edited in this mapping.
         let merged_mappings = find_merged_mappings(layer.anchors, node).into_iter().rev();
         let inherited = merged_mappings.flat_map(children).map(|child| (child, false));
         for ((step, child), is_own) in inherited.chain(children(node).map(|child| (child, layer.is_editable)))
@@ -261,5 +263,6 @@ fn find_merged_mappings<'n>(anchors: &Anchors<'n>, node: &'n Node) -> Vec<&'n No
         }));
     }
 
+    // The first one is `node` itself.
     mappings.split_off(1)
 }

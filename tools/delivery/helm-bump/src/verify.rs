@@ -32,7 +32,8 @@ impl Verifier<'_> {
             places
         };
 
-        let known_places = with_digests(self.updater.select(places, true).0);
+        let (selected_places, _) = self.updater.select(places, true);
+        let known_places = with_digests(selected_places);
         self.updater.check_ambiguity(&known_places)?;
         if self.is_set_elsewhere(&known_places, values, &name)? {
             return Ok(Outcome::Updated(self.updater.write(&[], DigestStyle::Usual)?));
@@ -44,6 +45,7 @@ impl Verifier<'_> {
         };
         self.updater.check_pins(&known_places)?;
 
+        // The known layouts have failed, so find the keys by rendering the chart with markers.
         let probed_places = with_digests(self.probe(values, &name));
         let has_key = |place: &Place| place.has_known_key(self.updater.documents, request.image);
         if probed_places.is_empty() && !known_places.iter().any(has_key) {
@@ -55,6 +57,7 @@ impl Verifier<'_> {
             ));
         }
 
+        // An image that only the chart's defaults have is left to the pass with `overrides_defaults`.
         let is_in_file = |place: &Place| {
             place.is_in_file() || self.chart.defaults.is_none() && place.section.node.is_some()
         };
@@ -161,6 +164,7 @@ impl Verifier<'_> {
         }
 
         // A digest after the tag comes last, since charts also put the tag into labels, where `@` is invalid.
+        // Other styles may give the same text as that one, and move to the end with it.
         let last_text = edits.last().map(|edited| Rc::clone(&edited.edited_text));
         edits.sort_by_key(|edited| Some(&edited.edited_text) == last_text.as_ref());
         edits.dedup_by(|a, b| a.edited_text == b.edited_text);

@@ -1,5 +1,8 @@
 //! Runs the command of one event in a separate process, so that the command continues and its result is
 //! stored even if the receiving process exits.
+//!
+//! A runner locks one of `--parallel` slots, which are lock files, and claims its event with the slot's number. It
+//! holds the lock until the result is stored. So an event that is recorded as running in a free slot was interrupted.
 
 use std::fs::File;
 use std::io;

@@ -317,12 +317,13 @@ fn store_delivery(transaction: &Transaction, delivery: &Delivery, now: i64) -> r
         .query_row([deduplication_key], |row| Ok((row.get(0)?, row.get::<_, SqlState>(1)?.0)))
         .optional()?;
     if let Some((id, state)) = existing_event {
-        // The same push after a rollback has the same body.
-        if !(deduplication_key.starts_with(BODY_KEY_PREFIX)
-            && RefHistory::load(transaction, hook)?.is_continued_by(hook, id))
-        {
+        // The same push after a rollback has the same body, but is a new event.
+        let is_pushed_again = deduplication_key.starts_with(BODY_KEY_PREFIX)
+            && RefHistory::load(transaction, hook)?.is_continued_by(hook, id);
+        if !is_pushed_again {
             return Ok(Receipt { id, state, is_duplicate: true });
         }
+        // Keys are unique, so the earlier event must give up its key.
         transaction.execute("update events set key = key || ' ' || id where id = ?", [id])?;
     }
 

@@ -16,6 +16,9 @@ use crate::settings::Task;
 const KEYS_FILE: &str = "trusted-keys.pem";
 const MAX_JOB_BYTES: u64 = 16 << 20;
 
+/// The exit status for an image whose settings or file must be corrected.
+const STATUS_INVALID: u8 = 2;
+
 /// The input of an edit.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Job {
@@ -95,6 +98,8 @@ fn helm_bump(subcommand: &str, image: &str, options: &[String], files: &[&String
     )
 }
 
+/// Updates one image: `helm-bump get` and `history` report what runs and what is withdrawn, tag-watch selects the
+/// next release, and `helm-bump release` writes it.
 fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome> {
     let versions = helm_bump("get", &task.image, &[], &[&task.file])?;
     versions.print_messages();
@@ -103,7 +108,7 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
     }
 
     let versions: Vec<ChartImage> = versions.records();
-    let Some(running) = running_release(task, &versions) else { return Ok(Outcome::Status(2)) };
+    let Some(running) = running_release(task, &versions) else { return Ok(Outcome::Status(STATUS_INVALID)) };
     let mut history = Vec::new();
     if versions.iter().filter_map(|version| version.digest.as_ref()).collect::<BTreeSet<_>>().len() > 1 {
         cli::warn(format!(
@@ -136,7 +141,9 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
         return Ok(Outcome::Status(selection.status));
     }
 
-    let status = u8::from(["unsigned", "withheld"].iter().any(|reason| choice.skipped.contains_key(*reason)));
+    // A tag that is unsigned or withheld needs attention, so it gives status 1 even if the update succeeds.
+    let has_blocked_tag = ["unsigned", "withheld"].iter().any(|reason| choice.skipped.contains_key(*reason));
+    let status = u8::from(has_blocked_tag);
     let next = next_release(task, &running, &choice);
     if next == running && (!has_history || choice.held_back.is_empty()) {
         return Ok(Outcome::Status(status));
@@ -154,20 +161,22 @@ fn update(task: &Task, has_history: bool, out: &mut Out) -> cli::Result<Outcome>
                 task.image
             ),
         );
-        return Ok(Outcome::Status(2));
+        return Ok(Outcome::Status(STATUS_INVALID));
     }
 
     if !has_history {
         return Ok(Outcome::NeedsHistory);
     }
 
-    // For the running release, this only records a revert.
+    // If `next` is the running release, helm-bump changes no version, and only records a revert in the log.
     let mut options = task.registry_options.clone();
     if task.follows_digest {
         options.push("--moving-tag".to_owned());
     }
 
-    options.extend(task.chart.as_ref().map(|_| "--bump=patch".to_owned()));
+    if task.chart.is_some() {
+        options.push("--bump=patch".to_owned());
+    }
     let files: Vec<_> = [&task.file].into_iter().chain(&task.chart).collect();
     let edit = helm_bump("release", &next.reference(&task.image), &options, &files)?;
     edit.print_messages();
@@ -224,6 +233,7 @@ fn next_release(task: &Task, running: &Release, choice: &TagChoice) -> Release {
 
 /// Names each release that is held back, and the command that allows it.
 fn report_held_back(task: &Task, choice: &TagChoice, history: &[ChartImage]) {
+    // The tags come with the best first. One that is not withdrawn itself is held back by the last withdrawn one.
     let mut cause = None;
     for held in &choice.held_back {
         let (tag, digest) = held.split_once('@').unwrap_or((held, ""));

@@ -16,6 +16,9 @@ use crate::job::{JOB_FIELDS, Job, is_same_job};
 /// The initial and the maximum delay between retries while the server is unavailable.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
 
+/// The number of failed requests in a row at which an outage gets a warning.
+const FAILURES_BEFORE_WARNING: u32 = 4;
+
 pub(crate) struct JenkinsClient<'a> {
     pub(crate) client: ApiClient,
     pub(crate) stop: &'a StopSignal,
@@ -166,8 +169,7 @@ impl JenkinsClient<'_> {
                 result => return result,
             };
             let Ok(delay) = retry.next_delay(None) else { return Err(error) };
-            // Warn only if the outage lasts.
-            if retry.failures() == 4 {
+            if retry.failures() == FAILURES_BEFORE_WARNING {
                 cli::warn(format!("{error}; asking again"));
             }
             if self.stop.sleep(delay) {
@@ -320,6 +322,7 @@ impl JenkinsClient<'_> {
             BuildRef::Queued(id) => format!("/queue/cancelItem?id={id}"),
             BuildRef::Started(number) => format!("{}/{number}/stop", self.job_path),
         };
+        // Returns false if the server needs a CSRF crumb.
         let send = |crumb: &[(String, String)]| {
             let mut request = Request::new("POST", &self.client.url_of(&path));
             for (name, value) in crumb {

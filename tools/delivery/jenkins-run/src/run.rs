@@ -103,7 +103,9 @@ fn start_or_attach(
     let parameters = args.all_parameters();
     let started_at = Instant::now();
     let mut crumb = Vec::new();
+    // Whether this run has sent a build request, whatever the response. A build that is found afterwards is its own.
     let mut has_triggered = false;
+    // Whether the server has accepted a request without naming its queue item. The loop then only looks for the build.
     let mut is_accepted = false;
 
     loop {

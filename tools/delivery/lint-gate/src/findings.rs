@@ -130,6 +130,7 @@ impl FindingCollector {
         let occurrence = self.occurrences.entry(hash.clone()).or_default();
         *occurrence += 1;
 
+        // Equal findings in one file are told apart by their number.
         let fingerprint = if *occurrence == 1 {
             hash
         } else {
@@ -158,6 +159,7 @@ impl FindingCollector {
             fix: None,
             reference: diagnostic.help_url,
         };
+        // A finding is known if either `--new-only` or the report's own baseline has it.
         let is_known = if is_known == Some(true) { is_known } else { diagnostic.is_in_baseline.or(is_known) };
         LintFinding { finding, level: diagnostic.level, fingerprint, known: is_known }
     }

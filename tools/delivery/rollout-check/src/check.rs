@@ -160,6 +160,7 @@ impl<'a> Checker<'a> {
             let progress = snapshot.progress();
             let should_keep_waiting = match &progress {
                 Progress::Pending(_) => Instant::now() + POLL_INTERVAL < self.deadline,
+                // During `--wait`, a finished or failed rollout may still be that of the previous release.
                 _ if !self.may_still_arrive() => false,
                 Progress::Done => self.evaluate(&snapshot, Progress::Done)?.error.is_some(),
                 Progress::Failed(..) => !snapshot.is_release_of(image, container, &mut self.digests),

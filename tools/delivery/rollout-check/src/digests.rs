@@ -92,9 +92,13 @@ impl ImageDigests {
 
     /// Whether `digests` contains the pushed digest, or the manifest digests of all its platforms.
     pub(crate) fn is_covered_by(&mut self, digests: &BTreeSet<Digest>) -> cli::Result<bool> {
-        if digests.contains(&self.pushed_digest) || digests.is_empty() {
-            return Ok(!digests.is_empty());
+        if digests.is_empty() {
+            return Ok(false);
         }
+        if digests.contains(&self.pushed_digest) {
+            return Ok(true);
+        }
+
         let platforms = self.platforms()?;
         Ok(!platforms.is_empty() && platforms.iter().all(|platform| digests.contains(&platform.manifest)))
     }

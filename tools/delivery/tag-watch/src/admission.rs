@@ -43,6 +43,8 @@ impl TagSelector<'_> {
         }
     }
 
+    /// Returns the code with which the tag is skipped, or `None` if its image may run. A tag that a rollback excludes
+    /// is also added to the record's `held_back`.
     fn objection(
         &mut self,
         repository: &Repository,
@@ -53,7 +55,10 @@ impl TagSelector<'_> {
         let names_it = |name: &String| name == tag || name == digest.as_str();
         let is_running = self.choice.current.as_ref().is_some_and(names_it);
         let is_rolled_back = options.rolled_back.iter().any(names_it);
-        if is_rolled_back || !self.rolled_back.is_empty() && !is_running {
+        // Candidates come with the best first, so `self.rolled_back` has the rolled-back releases above this one.
+        // Below those, only the running release and images that are later than all of them may run.
+        let is_below_rollback = !self.rolled_back.is_empty() && !is_running;
+        if is_rolled_back || is_below_rollback {
             let info = self.image_info(repository, digest.as_str())?;
             if is_rolled_back || !self.rolled_back.iter().all(|bad| info.is_later_than(bad)) {
                 self.choice.held_back.push(format!("{tag}@{digest}"));

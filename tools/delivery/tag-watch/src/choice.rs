@@ -153,6 +153,7 @@ impl<'a> TagSelector<'a> {
 
         let rules = self.options.rules;
         let series = self.running_series(&tags)?;
+        // The best tag that only its count of numbers excludes from the series. It is needed for a warning.
         let outsider = series.as_ref().and_then(|series| rules.best_of_other_length(&tags, series));
 
         let mut candidates = self.candidates(tags, series.as_ref());
