@@ -1,7 +1,7 @@
 //! Command-line options for AWS and AWS-compatible services.
 //!
 //! A command that stores rows in a service flattens [`AwsArgs`] and sends its requests itself. A command that
-//! manages an account's resources flattens [`AccountArgs`] and calls a [`ServiceClient`], which retries
+//! manages an account's resources flattens [`AccountArgs`] and calls a [`aws::ServiceClient`], which retries
 //! transient errors:
 //!
 //! ```no_run
@@ -168,7 +168,9 @@ impl AwsArgs {
         let region = match region {
             Some(region) => region,
             None if is_required => {
-                return Err(Error::invalid(REGION_CONTEXT, "no region given").hint("--region NAME, or AWS_REGION"));
+                return Err(
+                    Error::invalid(REGION_CONTEXT, "no region given").hint("--region NAME, or AWS_REGION")
+                );
             }
             None => "us-east-1".to_owned(),
         };

@@ -13,10 +13,7 @@
 //! # Ok(())
 //! # }
 //! ```
-//!
-//! [`metrics_server`] is the other direction: it serves the page of `--listen`.
 
-pub mod metrics_server;
 mod proxy;
 mod tls;
 mod urls;

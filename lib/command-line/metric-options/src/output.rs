@@ -77,7 +77,7 @@ impl MetricOutputArgs {
         let cache = self.cache.get_or_init(|| Arc::new(PageCache::new(format)));
         if is_first_call && let Some(address) = self.listen {
             let cache = Arc::clone(cache);
-            http_options::metrics_server::spawn(address, cache.format, move |target| {
+            metrics_server::spawn(address, cache.format, move |target| {
                 if target.is_none_or(|name| cache.has_target(name)) {
                     Some(cache.render(target))
                 } else {

@@ -16,9 +16,7 @@ impl Exporter {
     pub(crate) fn listen(address: SocketAddr) -> cli::Result<Self> {
         let page = Arc::new(Mutex::new(render(None, false)));
         let served = Arc::clone(&page);
-        http_options::metrics_server::spawn(address, Format::Prometheus, move |_| {
-            Some(served.lock().ok()?.clone())
-        })?;
+        metrics_server::spawn(address, Format::Prometheus, move |_| Some(served.lock().ok()?.clone()))?;
         Ok(Self(page))
     }
 
