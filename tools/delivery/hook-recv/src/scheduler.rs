@@ -189,8 +189,8 @@ impl<'a> Scheduler<'a> {
     /// Finds events that are recorded as running, but whose process is gone.
     fn detect_interrupted(&mut self) -> cli::Result<()> {
         for (_, slot) in self.running_events()? {
-            // A runner that takes the slot in the meantime makes the same check.
-            if files::Lock::acquire(&sidecar_path(&self.args.spool, &format!("slot{slot}"))).is_ok() {
+            // The lock is held during the report, so that no runner claims an event in this slot meanwhile.
+            if let Ok(_lock) = files::Lock::acquire(&sidecar_path(&self.args.spool, &format!("slot{slot}"))) {
                 runner::report_interrupted(&mut self.spool, slot)?;
             }
         }
