@@ -284,11 +284,7 @@ impl FromStr for Assignment {
 fn parse_macro(text: &str) -> Result<Assignment, String> {
     // A name alone is the way to request an empty value, so it gets no warning.
     let is_name_alone = !text.contains('=') && text.starts_with("{$") && text.ends_with('}');
-    if is_name_alone {
-        return format!("{text}=").parse();
-    }
-
-    let assignment: Assignment = text.parse()?;
+    let assignment: Assignment = if is_name_alone { format!("{text}=").parse()? } else { text.parse()? };
     if RESERVED_MACROS.contains(&assignment.name.as_str()) {
         return Err("zbx-sync sets this macro itself".to_owned());
     }
