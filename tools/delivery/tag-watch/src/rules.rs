@@ -72,8 +72,11 @@ impl Rules {
         }
 
         let comparable_part = self.extract_part(tag).ok_or("not_extracted")?;
-        let version = series.map(|series| series.member_version(&comparable_part)).transpose()?.flatten();
-        let version = version.or_else(|| Version::parse_semantic(&comparable_part));
+        let version_in_series = match series {
+            Some(series) => series.member_version(&comparable_part)?,
+            None => None,
+        };
+        let version = version_in_series.or_else(|| Version::parse_semantic(&comparable_part));
         if let Some(constraint) = &self.constraint {
             let version = version.as_ref().ok_or("no_version")?;
             let prereleases = self.prereleases || series.is_some_and(|series| series.is_rebuild(version));

@@ -29,6 +29,8 @@ impl Series {
         tag::split(tag).map(|(version, variant)| Self::Versions(variant, version))
     }
 
+    /// Returns the series of all versions of the tag's variant; `None` if the tag has no variant, or fewer than two
+    /// numbers.
     pub(crate) fn of_variant(tag: &str) -> Option<Self> {
         let (version, variant) = tag::split(tag)?;
         if version.number_count() <= 1 || variant == Variant::default() {
@@ -91,6 +93,7 @@ impl Series {
     }
 }
 
+/// Whether `version` is numbered in another way than the running one, as `2026.1` is beside `3.1`.
 fn is_other_scheme(running: &Version, version: &Version) -> bool {
     let old = running.numbers[0];
     let new = version.numbers[0];
