@@ -51,7 +51,8 @@ impl<'a> Builder<'a> {
         Ok(Self { recipe, driver, stop, deadline, work_dir, pull_settings, build_count: 0 })
     }
 
-    /// Builds the image and opens the result.
+    /// Builds the image and opens the result. A second call, for `--verify-reproducible`, sets no tags and does not
+    /// look up the base.
     pub(crate) fn build(&mut self) -> cli::Result<Build> {
         self.build_count += 1;
         let is_first = self.build_count == 1;
@@ -215,23 +216,17 @@ impl<'a> Builder<'a> {
         let forbidden = |reason| {
             Error::invalid("building", format!("buildah cannot run here: {reason}")).hint(RUNNER_HINT)
         };
+        let no_service = || Error::unavailable("building", format!("the service of {name} does not answer"));
         match self.driver {
-            Driver::Docker if !succeeds(&["version"]) => {}
-            Driver::Buildkit if !succeeds(&["debug", "workers"]) => {}
+            Driver::Docker if !succeeds(&["version"]) => no_service(),
+            Driver::Buildkit if !succeeds(&["debug", "workers"]) => no_service(),
             Driver::Buildah if !uid.is_root() && matches!(User::from_uid(uid), Ok(None)) => {
-                return forbidden(format!("the user {uid} has no account"));
+                forbidden(format!("the user {uid} has no account"))
             }
             Driver::Buildah if is_denied(&["--mount"]) && is_denied(&["--map-root-user", "--mount"]) => {
-                return forbidden("it may not create namespaces or mounts".to_owned());
+                forbidden("it may not create namespaces or mounts".to_owned())
             }
-            _ => {
-                return Error::invalid(
-                    "building",
-                    format!("{name} answered {status}: the log above says why"),
-                );
-            }
+            _ => Error::invalid("building", format!("{name} answered {status}: the log above says why")),
         }
-
-        Error::unavailable("building", format!("the service of {name} does not answer"))
     }
 }

@@ -42,7 +42,8 @@ impl PullSettings {
         let tables = registry_tables(args)?;
         if let Some(driver @ (Driver::Docker | Driver::Buildkit)) = all_args.driver {
             let is_for_push = registry::parse_reference(&all_args.output).is_some();
-            if is_for_push || !args.tls.is_given() && !args.proxy.is_given() && tables.is_empty() {
+            let has_options = args.tls.is_given() || args.proxy.is_given() || !tables.is_empty();
+            if is_for_push || !has_options {
                 return Ok(settings);
             }
             let file = if driver == Driver::Docker { "daemon.json" } else { "buildkitd.toml" };
@@ -77,15 +78,17 @@ impl PullSettings {
     /// Writes the logins for the registries of the build file and their mirrors, as containers-auth.json(5).
     pub(crate) fn add_logins(&mut self, recipe: &Recipe, work_dir: &Path) -> Result<()> {
         let options = &recipe.args.registries;
-        let Some(file) = options.has_own_logins().then(|| recipe.dockerfile().ok()).flatten() else {
+        if !options.has_own_logins() {
             return Ok(());
-        };
+        }
+        let Ok(file) = recipe.dockerfile() else { return Ok(()) };
 
         let access = options.access()?;
         let bases = (0..file.stages.len()).filter_map(|index| file.base_image(index).map(str::to_owned));
         let instructions = file.stages.iter().flat_map(|stage| &stage.instructions);
         let sources =
             instructions.filter_map(|instruction| instruction.flag("from", &file.globals).ok().flatten());
+        // With any repository appended, the location of a mirror parses as the name of an image.
         let mirrors = access.mirrors.iter().filter_map(|mirror| Some(mirror.location()? + "/any"));
         let mut auths = serde_json::Map::new();
 
@@ -171,14 +174,17 @@ fn write_private(path: &Path, content: &[u8]) -> std::io::Result<()> {
 
 /// Whether a name of the build file means an image that was tagged in buildah's store.
 pub(crate) fn is_known_only_to_buildah(name: &str, reference: &Reference) -> bool {
+    if reference.registry == "localhost" {
+        return true;
+    }
     let is_short = reference.registry == "docker.io" && !name.contains("docker.io/");
-    reference.registry == "localhost"
-        || is_short && {
-            let mut query = Command::new("buildah");
-            query.args(["images", "--quiet"]).arg(format!("localhost/{name}"));
-            process::run(&mut query, &RunOptions::with_timeout(QUERY_TIMEOUT))
-                .is_ok_and(|output| output.exit.success())
-        }
+    if !is_short {
+        return false;
+    }
+
+    let mut query = Command::new("buildah");
+    query.args(["images", "--quiet"]).arg(format!("localhost/{name}"));
+    process::run(&mut query, &RunOptions::with_timeout(QUERY_TIMEOUT)).is_ok_and(|output| output.exit.success())
 }
 
 /// Returns a file of buildah's that redirects pulls or demands signatures. Only buildah obeys it.

@@ -26,7 +26,10 @@ impl File {
     /// Whether a user has a permission. The user's groups are unknown, so the file's group may be one of them.
     pub(crate) fn permits(&self, user_id: Option<u32>, permission: u32) -> bool {
         let may_own = user_id.is_none_or(|id| id == 0 || id == self.owner);
-        (self.mode | self.mode >> 3 | if may_own { self.mode >> 6 } else { 0 }) & permission != 0
+        let owner_bits = if may_own { self.mode >> 6 } else { 0 };
+        let group_bits = self.mode >> 3;
+        let other_bits = self.mode;
+        (owner_bits | group_bits | other_bits) & permission != 0
     }
 }
 
@@ -95,6 +98,7 @@ impl FileSystem {
 
     /// Returns the paths of the jars directly in a directory.
     pub(crate) fn jars_in(&self, directory: &str) -> Vec<String> {
+        // A link may lead to the directory, so the name of every jar in the image is tried in it.
         let paths =
             self.layers.iter().flat_map(|layer| layer.files.keys()).map(|path| String::from_utf8_lossy(path));
         let names = paths

@@ -156,6 +156,7 @@ fn edit_image(
     let old_labels = extract_labels(&manifest, &config);
 
     update_map(&mut config, &["config", "Labels"], changes.labels, changes.keys_to_remove)?;
+    // This gets the new config if its labels have changed, and then the new manifest.
     let mut revisions = Vec::new();
     let new_config = Revision::new(&old_config, &config)?;
     if extract_labels(&manifest, &config) != old_labels {

@@ -232,11 +232,11 @@ impl EditArgs {
         let required_findings: Vec<_> =
             findings.filter(|finding| finding.check == validate::REQUIRED_CHECK).collect();
 
-        required_findings
-            .iter()
-            .filter(|finding| finding.is_failing())
-            .inspect(|finding| cli::warn_finding(finding))
-            .count()
-            == 0
+        let mut has_all_keys = true;
+        for finding in required_findings.iter().filter(|finding| finding.is_failing()) {
+            cli::warn_finding(finding);
+            has_all_keys = false;
+        }
+        has_all_keys
     }
 }

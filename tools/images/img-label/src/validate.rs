@@ -210,6 +210,7 @@ fn is_rfc3339(value: &str) -> bool {
 fn is_license(value: &str) -> bool {
     let spaced_expression = value.replace('(', " ( ").replace(')', " ) ");
     let mut depth = 0_u32;
+    // Whether the tokens so far end with an operand, so that only an operator or `)` may follow.
     let mut is_complete = false;
     let is_license_id = |token: &str| {
         let token = token.trim_suffix('+');

@@ -150,13 +150,14 @@ impl CopyJob<'_> {
         let source_ref = registry::parse_reference(&self.args.source)
             .filter(|source_ref| source_ref.registry == reference.registry);
         let mount_candidates = source_ref
-            .map(|mount_candidates| mount_candidates.repository)
+            .map(|source_ref| source_ref.repository)
             .into_iter()
             .chain(self.args.mount_from.iter().cloned());
         let repository =
             self.registries.repository(&reference, Permission::Push)?.with_mount_sources(mount_candidates);
 
-        if let (true, Some(tag)) = (self.args.if_absent, &reference.tag)
+        if self.args.if_absent
+            && let Some(tag) = &reference.tag
             && let Some(existing_digest) =
                 repository.digest(tag)?.filter(|existing_digest| existing_digest != root)
         {

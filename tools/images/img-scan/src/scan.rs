@@ -118,12 +118,12 @@ impl Scanner<'_> {
         for package in bom.packages.iter().filter(|package| package.source_name.is_none()) {
             let distro = package.distro.as_deref().unwrap_or_default();
             // Other RPM feeds are keyed by binary package.
-            let is_keyed_by_source =
+            let has_rpm_feed_by_source =
                 ["sle", "sl-", "opensuse", "mageia", "azurelinux", "mariner", "openeuler"]
                     .iter()
                     .any(|name| distro.starts_with(name));
             let is_keyed_by_source = matches!(package.kind, PackageType::Deb | PackageType::Apk)
-                || package.kind == PackageType::Rpm && is_keyed_by_source;
+                || package.kind == PackageType::Rpm && has_rpm_feed_by_source;
 
             let (data_state, _) =
                 self.database.data_state(package.kind, Some(distro), self.now, self.max_age);

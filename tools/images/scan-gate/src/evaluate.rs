@@ -83,9 +83,12 @@ pub(crate) fn exploited_list_gap(
     coverage: &Coverage,
     findings: &[Vulnerability],
 ) -> Option<DataState> {
-    // By default only a finding can be affected.
+    // `exploited: deny` always needs the list. A policy without `exploited` needs it only if there are findings.
     let has_findings = findings.iter().any(|vuln| vuln.finding.status != Status::Pass);
-    if !(policy.has_exploited_rule(Some(false)) || policy.has_exploited_rule(None) && has_findings) {
+    let denies_explicitly = policy.has_exploited_rule(Some(false));
+    let denies_by_default = policy.has_exploited_rule(None);
+    let needs_list = denies_explicitly || (denies_by_default && has_findings);
+    if !needs_list {
         return None;
     }
 

@@ -105,7 +105,9 @@ pub(crate) fn pull(
     let config = source.read_document(&manifest.config).context(&context)?;
     let record: VulnerabilityDatabase = serde_json::from_slice(&config).invalid(&context)?;
 
-    if !File::open(path).and_then(files::sha256_hex_reader).is_ok_and(|sha256| sha256 == record.sha256) {
+    let is_installed =
+        File::open(path).and_then(files::sha256_hex_reader).is_ok_and(|sha256| sha256 == record.sha256);
+    if !is_installed {
         if let Ok(current) = Database::open(path)
             && is_older(&record, &current)
         {

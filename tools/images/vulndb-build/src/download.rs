@@ -215,12 +215,12 @@ impl FeedCache<'_> {
 
     fn add(&mut self, url: &str, is_optional: bool) -> Result<()> {
         // The name keeps the extension, which selects the parser.
-        let extension = url
+        let file_name = url
             .rsplit('/')
             .next()
             .unwrap_or_default()
             .replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
-        let name = format!("{}-{extension}", &files::sha256_hex(url.as_bytes())[..12]);
+        let name = format!("{}-{file_name}", &files::sha256_hex(url.as_bytes())[..12]);
         let path = self.dir.join(&name);
         let previous = self.previous.files.get(&name).filter(|_| path.exists());
         let validators =

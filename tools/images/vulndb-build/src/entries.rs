@@ -128,14 +128,14 @@ pub(crate) fn read_all(format: FeedFormat, members: &[FeedFile]) -> Result<Vec<P
     let next_index = AtomicUsize::new(0);
     let parse_files = || {
         let mut parsed_files = Vec::new();
-        while let Some((index, member)) = {
+        loop {
             let index = next_index.fetch_add(1, Ordering::Relaxed);
-            members.get(index).map(|member| (index, member))
-        } {
+            let Some(member) = members.get(index) else { break };
             let parse_result = read_file(format, &member.path);
             let has_failed = parse_result.is_err();
             parsed_files.push((index, parse_result));
             if has_failed {
+                // No worker starts another file.
                 next_index.store(members.len(), Ordering::Relaxed);
             }
         }
@@ -238,7 +238,8 @@ pub(crate) fn read_decoded(path: &Path, limit: u64) -> Result<(Vec<u8>, String)>
     let bytes = files::read(path, limit).context(context())?;
     let sha256 = files::sha256_hex(&bytes);
 
-    // Fast path for plain text: a feed may have hundreds of thousands of files.
+    // Fast path for plain text: a feed may have hundreds of thousands of files. No compressed file starts with one
+    // of these bytes, and in UTF-16 the second byte would be zero.
     let is_plain = matches!(bytes.as_slice(), [b'{' | b'[' | b'`' | b'#' | b'<' | b'a'..=b'z', second, ..] if *second != 0);
     if is_plain {
         return Ok((bytes, sha256));

@@ -253,9 +253,11 @@ fn build(args: &Args, path: &Path, out: &mut cli::Out) -> cli::Result {
 
     let mut failures = add_public_feeds(args, path, &public_feeds, &mut collector)?;
     let (database, counts) = collector.finish()?;
+
+    // A failed feed ends the run if the new database is empty, or lacks that feed while the previous one has it.
     let is_lost = |name: &str| {
-        database.records == 0
-            || !database.feeds.iter().any(|feed| feed.name == name) && shrink::has_feed(path, name)
+        let is_left_out = !database.feeds.iter().any(|feed| feed.name == name);
+        database.records == 0 || (is_left_out && shrink::has_feed(path, name))
     };
     if let Some(index) = failures.iter().position(|(name, _)| is_lost(name)) {
         let (_, error) = failures.remove(index);
@@ -326,6 +328,7 @@ fn add_public_feeds(
     for (number, feed) in (1..).zip(feeds) {
         progress.update(format!("feed {number} of {}: {}", feeds.len(), feed.name));
         let refreshed = downloader.refresh(feed);
+        // If the refresh has failed, this adds the previous copy.
         let added = downloader.cached(feed).map_or(Ok(()), |copy| collector.add_feed(&copy));
         if added.as_ref().is_err_and(|error| error.kind() == FaultKind::Invalid) {
             downloader.discard(feed)?;

@@ -1,4 +1,5 @@
-//! Unpacks the tar files that `ADD` names. Only contents reach the disk, each under a name of ours.
+//! Unpacks the tar files that `ADD` names. Only the contents of regular files are written to disk, each to a
+//! temporary file, so no path in the archive decides where something is written.
 
 use std::collections::HashMap;
 use std::fs;
@@ -17,10 +18,10 @@ use super::{Failure, Result};
 
 /// Like [`Copy::apply`], but unpacks the sources that are archives.
 pub(super) fn add(mut copy: Copy, stage: &mut Stage, work_dir: &Path) -> Result<()> {
-    let has_archive = copy
-        .sources
-        .iter()
-        .try_fold(false, |found, source| open(source).map(|tar| found || tar.is_some()))?;
+    let mut has_archive = false;
+    for source in &copy.sources {
+        has_archive |= open(source)?.is_some();
+    }
     if !has_archive {
         return copy.apply(stage);
     }
@@ -44,15 +45,17 @@ fn open(source: &Source) -> Result<Option<impl Read + use<>>> {
     if [&b"BZh"[..], b"\xfd7zXZ", b"\x28\xb5\x2f\xfd"].iter().any(|magic| head.starts_with(magic)) {
         return Err(Failure::Unsupported("ADD of bzip2, xz or zstd needs a builder".to_owned()));
     }
-    if head.starts_with(b"\x1f\x8b") {
+    let is_gzip = head.starts_with(b"\x1f\x8b");
+    if is_gzip {
         content = Box::new(MultiGzDecoder::new(io::Cursor::new(head).chain(content)));
         head = read_head(&mut content).unwrap_or_default();
     }
 
-    Ok(head
-        .first_chunk()
-        .is_some_and(archive::tar_header::is_intact)
-        .then(|| io::Cursor::new(head).chain(content)))
+    let is_tar = head.first_chunk().is_some_and(archive::tar_header::is_intact);
+    if !is_tar {
+        return Ok(None);
+    }
+    Ok(Some(io::Cursor::new(head).chain(content)))
 }
 
 fn read_head(content: &mut dyn Read) -> io::Result<Vec<u8>> {
@@ -70,6 +73,7 @@ fn unpack(
 ) -> Result<()> {
     let context = format!("unpacking into {}", destination.display());
     let destination = stage.create_directory(destination, owner.unwrap_or_default())?;
+    // `tree::join` removes `..`, so no entry gets out of the destination.
     let locate =
         |name: &Path| destination.iter().chain(tree::join("/", name).iter().skip(1)).collect::<PathBuf>();
     let mut unpacked = HashMap::new();

@@ -35,6 +35,7 @@ impl Contents {
             Self { spool: tempfile::tempfile_in(work_dir).context(context)?, offsets: HashMap::new() };
         let mut layers = BTreeMap::new();
         for (file, layer) in files.filter_map(|file| Some((file, file.layer.as_ref()?))) {
+            // This marks the file as wanted. The walk below sets its real offset.
             contents.offsets.insert((layer.diff_id.clone(), file.path.clone()), 0);
             layers.insert(&layer.diff_id, layer);
         }

@@ -61,8 +61,9 @@ pub(crate) fn build(recipe: &Recipe, work_dir: &Path) -> Result<Build> {
     let store = Store::new(work_dir, recipe.args)?;
     let plan = |reads_bases| plan(recipe, &file, &store, reads_bases);
 
-    // Only a registry can take the base's layers from elsewhere.
-    let stage = match plan(registry::parse_reference(&recipe.args.output).is_none()) {
+    // A registry may have the base's layers already, so for it the first attempt does not download them.
+    let is_local_output = registry::parse_reference(&recipe.args.output).is_none();
+    let stage = match plan(is_local_output) {
         Err(Failure::NeedsBase) => plan(true),
         result => result,
     }?;
@@ -98,7 +99,8 @@ pub(crate) fn warn_of_overwrites(recipe: &Recipe) {
             "COPY" | "ADD" if instruction.flags.iter().all(|(flag, _)| flag != "from") => {
                 let words = instruction.words(&variables).unwrap_or_default();
                 let [_, destination] = &words[..] else { continue };
-                // Only the builder knows the image's directories, so the same extension has to show a file.
+                // Only the builder knows whether the destination is a directory. It is taken for a file if it has
+                // the same extension as the source.
                 let extension =
                     if destination.ends_with('/') { None } else { Path::new(destination).extension() };
                 if extension.is_some() && extension == Path::new(&words[0]).extension() {

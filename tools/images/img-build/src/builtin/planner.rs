@@ -80,6 +80,7 @@ impl<'a> Planner<'a> {
 
     /// Plans a stage. All that it needs is checked before any registry is asked.
     pub(super) fn plan(mut self, index: usize) -> Result<Stage> {
+        // A stage can use only earlier ones, so one pass backwards finds and checks all that are needed.
         let mut is_needed = vec![false; index + 1];
         is_needed[index] = true;
         for (index, stage) in self.file.stages[..=index].iter().enumerate().rev() {
@@ -205,6 +206,7 @@ impl<'a> Planner<'a> {
             return apply(stage);
         }
 
+        // With `--link`, the copy is made onto an empty file system, whose entries are then added to the stage.
         let mut detached = stage.detached();
         apply(&mut detached)?;
         for (path, node) in detached.steps.into_iter().flat_map(|step| step.entries) {

@@ -101,8 +101,10 @@ impl Stage {
         Ok(&self.tree)
     }
 
-    /// Makes the tree valid for a path. The base is not needed below a top-level name that is neither one of a
-    /// distribution nor occurs in its configuration and history.
+    /// Makes sure that the tree has what the base holds at a path, by reading the base's files.
+    ///
+    /// If those are not to be read, the base is assumed to lack the path's top-level directory. For a system
+    /// directory, or one that the base's configuration or history mentions, this fails with `NeedsBase` instead.
     fn prepare(&mut self, path: &Path) -> Result<()> {
         if self.base_files != BaseFiles::Skipped {
             return self.files().map(drop);
@@ -125,8 +127,9 @@ impl Stage {
 
     /// Whether a path leads to an existing directory.
     pub(super) fn is_directory(&mut self, path: &Path) -> Result<bool> {
-        // A wrong guess about `/server` would replace a directory by a file.
-        if path.iter().count() == 2 && path.extension().is_none() {
+        // A path such as `/server` may be a directory of the base, which a wrong guess would replace by a file.
+        let is_top_level = path.iter().count() == 2;
+        if is_top_level && path.extension().is_none() {
             self.files()?;
         }
         self.prepare(path)?;
@@ -203,7 +206,10 @@ impl Stage {
             account.map(|account| (account.uid, account.gid)).ok_or_else(|| unknown(user, "/etc/passwd"))?
         };
 
-        if let Some(gid) = if group.is_empty() { Some(gid) } else { group.parse().ok() } {
+        if group.is_empty() {
+            return Ok((uid, gid));
+        }
+        if let Ok(gid) = group.parse() {
             return Ok((uid, gid));
         }
 

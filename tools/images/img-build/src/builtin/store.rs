@@ -132,6 +132,7 @@ impl Base {
             return Ok(files.clone());
         }
         let blobs = &self.blobs;
+        // Opening a blob downloads it into the cache.
         let download =
             |layer: &oci::Layer| layer.blob.iter().try_for_each(|blob| blobs.open_blob(blob, 0).map(drop));
         oci::par_map_layers(&self.image.layers, download).context(format!("pulling {}", self.name))?;
@@ -140,6 +141,7 @@ impl Base {
     }
 }
 
+/// Downloads each blob into `local` when it is first opened, and reads it from there.
 #[derive(Debug)]
 struct Cache {
     local: Layout,
