@@ -122,8 +122,10 @@ pub(crate) fn run_like(pod: &mut Value, template: &Value, source: &ClaimName, st
     Ok(())
 }
 
+/// Creates a pod, unless one of its name exists.
 pub(crate) fn create(api: &Api, claim: &ClaimName, pod: &Value) -> Result<()> {
-    // A quota demands resources, whereas a LimitRange may demand more than these, and has defaults.
+    // A quota refuses a pod without resources, so it first has them. A LimitRange may refuse them as too small;
+    // the pod is then created without any, and gets the range's defaults.
     match api.try_create(&claim.pods_path(), pod) {
         Err(error) if error.is_denied() => {
             let mut unlimited = pod.clone();

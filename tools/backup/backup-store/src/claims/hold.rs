@@ -217,7 +217,7 @@ fn remember_pods(api: &Api, claim: &ClaimName, hold: &mut Hold) -> Result<()> {
     hold.save(api, claim)
 }
 
-/// Returns the names of the pods that it has found.
+/// Deletes the claim's pods, except that of the restore and those that have ended. Returns their names.
 fn delete_pods(api: &Api, claim: &ClaimName, grace_period_s: Option<u32>) -> Result<Vec<String>> {
     let mut names = Vec::new();
     for pod in api.pods_of(claim)? {
@@ -273,7 +273,8 @@ pub(crate) fn release(api: &Api, claims: &[ClaimName], image: &str) -> Result<Ve
     Ok(services)
 }
 
-/// After many refusals a controller waits up to a quarter of an hour, unless its object changes.
+/// Changes an annotation of a controller, so that it creates its pods now. After many refusals it would otherwise
+/// wait for up to a quarter of an hour.
 fn wake_controller(api: &Api, path: &str) -> Result<()> {
     let controller: Option<IgnoredAny> = api.find(path)?;
     if controller.is_none() {
@@ -298,7 +299,8 @@ enum Admission {
     Refused,
 }
 
-/// An API server reads its policies with a delay, so this tries a pod that is never stored.
+/// Waits until the claim's pods are admitted or refused, as wanted. An API server reads its policies with a delay, so
+/// this keeps creating a pod in a dry run.
 fn wait_for_admission(api: &Api, claim: &ClaimName, image: &str, wanted: Admission) -> Result<()> {
     let probe = helper_pod::sleeper(&claim.derived_name("probe"), Helper::Restore, claim, image);
     let path = format!("{}?dryRun=All", claim.pods_path());
@@ -318,7 +320,7 @@ fn wait_for_admission(api: &Api, claim: &ClaimName, image: &str, wanted: Admissi
     })
 }
 
-/// Returns `None` for the resources of operators, whose status is not ours to disturb.
+/// Returns the API path of a pod's controller; `None` for the resource of an operator, which a restore leaves alone.
 fn controller_path(namespace: &str, owner: &kubernetes::OwnerReference) -> Option<String> {
     let group = match owner.kind.as_str() {
         "StatefulSet" | "ReplicaSet" | "DaemonSet" => "apps",

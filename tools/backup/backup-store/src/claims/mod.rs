@@ -1,4 +1,9 @@
 //! The Kubernetes side of the backups of volumes: who mounts a claim, and who must not.
+//!
+//! A restore takes the steps of `backup-store claims` in this order: `hold` stops the claim's pods, and `mount` starts
+//! a pod with the volume to fill. `backup-store restore-volume` then fills it on that pod's node. `commit` notes that
+//! the data is complete, `bind` gives the claim the volume, and `release` lets its pods start again. The steps share
+//! their state through the journal [`Hold`].
 
 pub(crate) mod api;
 pub(crate) mod assign;
@@ -132,7 +137,8 @@ fn release(api: &Api, claims: &[ClaimName], image: &str, out: &mut Out) -> cli::
     out.emit_findings(findings)
 }
 
-/// A claim whose data is lost stays held.
+/// Gives up the restores, and releases the claims whose data is unchanged. A claim whose data is lost, or restored
+/// already, stays held.
 fn cancel(api: &Api, claims: &[ClaimName], image: &str) -> Result<()> {
     let mut intact = Vec::new();
     for claim in claims {

@@ -69,6 +69,8 @@ impl Restore {
         Ok(api.find(&pod.path())?.as_ref().map(hold::as_template))
     }
 
+    /// Returns the restore's pod. `template` is a pod of the workload: this one is placed like it, and gets its
+    /// container if a restore command has to run.
     fn pod(&self, api: &Api, template: Option<&Value>, image: &str) -> Result<Value> {
         let name = self.target.derived_name("restore");
         let mut pod = helper_pod::sleeper(&name, Helper::Restore, &self.mounted_claim(), image);
@@ -107,7 +109,8 @@ impl Restore {
         Ok(pod)
     }
 
-    /// A pod whose local volumes are on different nodes could run nowhere.
+    /// Returns the node of the workload's other local volumes, if it has any. The new volume must be there too: a pod
+    /// whose local volumes are on different nodes could run nowhere.
     fn node_of_other_claims(&self, api: &Api, workload: &Pod) -> Result<Option<String>> {
         let nodes: Vec<Node> = api.list("/api/v1/nodes", "")?;
         for (_, name) in workload.claims().filter(|(_, name)| *name != self.target) {
@@ -197,7 +200,7 @@ pub(crate) fn unmount(api: &Api, target: &ClaimName) -> Result<()> {
     api.remove(&temporary_claim(target).path(), POD_TIMEOUT)
 }
 
-/// A node may be registered by its full name.
+/// Returns the name of a node in the cluster, which may be `name` with a domain.
 fn registered_name(api: &Api, name: &str) -> Result<String> {
     let nodes: Vec<Node> = api.list("/api/v1/nodes", "")?;
     let mut names = nodes.into_iter().map(|node| node.metadata.name);

@@ -83,6 +83,8 @@ impl PodBackup<'_> {
         results
     }
 
+    /// Runs the pod's command before the backup, saves each source, and checks whether files have changed meanwhile.
+    /// The command after the backup is first stored in `state`; the caller runs it, also if this fails.
     fn read(&self, work: &PodWork, state: &mut State) -> Result<Reading> {
         let pod = &work.pod;
         let hooks = Hooks::read(pod)
@@ -134,7 +136,8 @@ impl PodBackup<'_> {
         Ok(Reading { snapshots, changed_file })
     }
 
-    /// The kubelet cannot unmount a volume that is being read, so the pod could not start on another node.
+    /// Returns a reason to abort the backup if the pod has ended. The kubelet cannot unmount a volume that is being
+    /// read, so the pod could not start on another node.
     fn reason_to_leave(&self, pod: &Pod) -> Option<String> {
         let current: Option<Pod> = self.api.find(&pod.path()).ok()?;
         let stays =
@@ -168,10 +171,11 @@ impl PodBackup<'_> {
         Ok(Unfinished { summary, tags, content })
     }
 
+    /// Decides the outcome of a snapshot, and adds the tags that make it restorable.
     fn complete(&mut self, snapshot: Unfinished, changed_file: Option<&str>) -> Result<Outcome> {
         let outcome = match (snapshot.content, changed_file, snapshot.summary.omission) {
             (Content::Files, Some(path), _) => Outcome::Changed(path.to_owned()),
-            // No file has vanished, so one could not be read.
+            // restic has left out a file although none has changed or vanished, so it could not read that file.
             (_, _, Some(error)) => return Err(error),
             _ => Outcome::Saved,
         };

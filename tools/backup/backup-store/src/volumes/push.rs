@@ -168,7 +168,8 @@ impl Run<'_> {
         self.state.save()
     }
 
-    /// A full disk or a missing API here does not keep the next pod from its backup.
+    /// Records and publishes the results of a pod, and deletes the pod if it is a backup's helper. Errors are only
+    /// collected, so that a full disk or a missing API does not keep the next pod from its backup.
     fn record(&mut self, work: &PodWork, started_at: u64, results: Vec<ClaimResult>) {
         for (source, result) in work.sources.iter().zip(results) {
             self.findings.push(finding(&source.claim.name().to_string(), &result.outcome));
@@ -183,6 +184,7 @@ impl Run<'_> {
         self.delete_helper(work);
     }
 
+    /// Drops old entries of the report, saves the state, and writes the report into the node's annotation.
     fn publish(&mut self) -> Result<()> {
         let interval = platform::longest_interval(&self.vault.platform.cluster.backup.schedule);
         schedule::trim(

@@ -147,7 +147,8 @@ impl Restic {
         read_summary(start(command)?, abort)
     }
 
-    /// Saves what a program writes. If the program fails, restic ends before it has seen the end of its input.
+    /// Saves what a program writes. This process keeps the pipe open until the program has succeeded. After a failure
+    /// restic is thus ended before it has seen the end of its input, and saves no partial output.
     pub(crate) fn back_up_output(
         &self,
         mut program: Command,
@@ -162,8 +163,9 @@ impl Restic {
         let mut restic = start(command)?;
 
         if let Err(error) = Running::start(program, "the backup command")?.finish(abort) {
-            // A program also fails if restic has gone, which is then the cause.
-            let cause = restic.wait(&|| Some(String::new())).ok().map(|output| restic.failure(&output));
+            // A program also fails if restic has exited, which is then the cause. Poll restic once to find out.
+            let give_up = || Some(String::new());
+            let cause = restic.wait(&give_up).ok().map(|output| restic.failure(&output));
             drop(restic);
             return Err(cause.unwrap_or(error));
         }

@@ -98,7 +98,8 @@ impl Swap {
     }
 }
 
-/// A share that maps root to another user refuses even a change that changes nothing.
+/// Sets the owner and the mode, each only if it differs: a share that maps root to another user refuses even a change
+/// that changes nothing.
 pub(crate) fn set_ownership(directory: &Path, wanted: Ownership) -> io::Result<()> {
     let current = directory.symlink_metadata()?;
     if (current.uid(), current.gid()) != (wanted.uid, wanted.gid) {
