@@ -62,8 +62,9 @@ pub(crate) struct Link {
     pub(crate) network: Cidr,
 }
 
-/// Moves each host's address for the cluster to the front. It is in `wanted`, and no other host has it, as all have
-/// the one behind Vagrant's NAT. Returns another network that could serve all hosts.
+/// Moves each host's address for the cluster to the front. It prefers an address in `wanted`, and then one that no
+/// other host has: behind Vagrant's NAT, all hosts have the same one. Returns another network that could serve all
+/// hosts.
 pub(crate) fn choose_links(hosts: &mut [&mut Facts], wanted: &[Cidr]) -> Option<Cidr> {
     let mut owners: HashMap<IpAddr, usize> = HashMap::new();
     for link in hosts.iter().flat_map(|host| &host.links) {
@@ -117,7 +118,8 @@ pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
     let (host, port) = host_and_port(destination);
 
     // In a document, port 22 leaves the choice to ssh's configuration.
-    if let Some(other) = port.filter(|port| *port == 22).and_then(|_| client_port(host, args))
+    if port == Some(22)
+        && let Some(other) = client_port(host, args)
         && other != 22
     {
         let reason = format!("your ssh configuration gives {host} port {other}, which cluster-up would use");
@@ -158,6 +160,7 @@ fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
         words.filter(move |words| words.first() == Some(&label))
     };
     let word = |label, index: usize| Some((*lines(label).next()?.get(index)?).to_owned());
+    // Such a line is `address 2: eth0 inet 10.0.0.5/24 …`.
     let addresses = lines("address").filter_map(|words| {
         let (address, prefix) = words.get(4)?.split_once('/')?;
         let address: IpAddr = address.parse().ok()?;
@@ -168,6 +171,7 @@ fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
         })
     });
 
+    // That line is `ssh CLIENT_ADDRESS CLIENT_PORT SERVER_ADDRESS SERVER_PORT`.
     let reached: Option<IpAddr> = word("ssh", 3).and_then(|address| address.parse().ok());
     let default_interface =
         lines("route").find_map(|words| words.into_iter().skip_while(|word| *word != "dev").nth(1));

@@ -138,7 +138,8 @@ fn read_journals(
     problems
 }
 
-/// Returns the runs that have changed keys, by the applied document. A backup brings it to machines without a history.
+/// Returns the runs of cluster-up that have changed keys, as the applied document lists them. After a restore, a new
+/// machine has that document from the backup, but no history of its own.
 fn parse_applied(host: &str, json: &str) -> Option<Vec<HistoryEntry>> {
     let record: AppliedDocument = serde_json::from_str(json).ok()?;
     let runs = record.changes.chunk_by(|first, second| first.time == second.time);
@@ -159,7 +160,10 @@ fn entry_of_run(host: &str, changes: &[AppliedChange]) -> HistoryEntry {
     }
 }
 
-/// Leaves one entry for each run of a flow. Every control plane has its start, and its end if it has reached that.
+/// Leaves one entry for each run of a flow. Only such entries have `by`.
+///
+/// Every control plane notes a run at its start, as interrupted, and again at its end. The note of the end wins.
+/// `applies` add only the runs that no host has noted.
 fn merge_runs(entries: Vec<HistoryEntry>, applies: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
     let (notes, mut others): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.by.is_some());
     let mut runs: BTreeMap<_, HistoryEntry> = BTreeMap::new();
@@ -178,7 +182,7 @@ fn merge_runs(entries: Vec<HistoryEntry>, applies: Vec<HistoryEntry>) -> Vec<His
     others
 }
 
-/// Each host that keeps a roll's journal has noted its end. The entries are in the order of time.
+/// Keeps one entry for each roll, whose end every host with its journal has noted. `entries` must be sorted by time.
 fn drop_copies_of_rolls(entries: &mut Vec<HistoryEntry>) {
     // For each roll, the time of its latest occurrence, and the hosts that have noted that one.
     let mut seen: BTreeMap<Vec<String>, (SystemTime, Vec<String>)> = BTreeMap::new();

@@ -136,9 +136,8 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         return Err(Error::invalid("reading arguments", "--url is for `init pipeline`"));
     }
 
-    if args.full
-        && (args.document != Document::Platform || !args.control_plane.is_empty() && args.worker.is_empty())
-    {
+    let lacks_workers = !args.control_plane.is_empty() && args.worker.is_empty();
+    if args.full && (args.document != Document::Platform || lacks_workers) {
         return Err(Error::invalid(
             "reading arguments",
             "--full is for a platform with at least one --worker",

@@ -57,7 +57,7 @@ pub(crate) fn render(name: &str, args: &PipelineArgs) -> Result<String> {
     let scheme = url.trim_start_matches("jdbc:").split(':').next();
     let has_log = !matches!(scheme, Some("sqlite" | "clickhouse" | "redshift"));
 
-    // The tables have been tried, so the check leaves them out.
+    // `select_tables` has read each table already, so the document for the check excludes them all.
     if has_log && allows_capture(&document("cdc", "5m", r#"["!*"]"#))? {
         return Ok(document("cdc", "5m", &tables));
     }
@@ -98,7 +98,9 @@ fn select_tables(url: &str, args: &PipelineArgs) -> Result<Vec<String>> {
         }
     }
 
-    if entries.len() > names.len() {
+    // Each entry after `*` excludes a table.
+    let excluded_count = entries.len() - 1;
+    if excluded_count == names.len() {
         Err(Error::invalid("reading the database", "the user can read no table"))
     } else {
         Ok(entries)

@@ -101,7 +101,8 @@ pub(super) fn about_image(application: &Application, build_file: &Path) {
         .rfind(|instruction| instruction.keyword == "USER")
         .and_then(|user| user.words(&Variables::new()).ok());
 
-    if user.and_then(|words| sources::leading_number(words.first()?)).is_none_or(|id| id == 0) {
+    let user_id = user.and_then(|words| sources::leading_number(words.first()?));
+    if user_id.is_none_or(|id| id == 0) {
         warn_with_hint(
             format!("{name} sets no numeric USER other than 0, which a chart with runAsNonRoot needs"),
             "end it with: USER 10001",
@@ -174,13 +175,13 @@ pub(super) fn about_runtime(application: &Application, runtime: &Runtime, has_ow
         );
     }
 
-    let build_text: String = application.build_files.iter().map(|path| sources::read(path)).collect();
+    let all_build_files: String = application.build_files.iter().map(|path| sources::read(path)).collect();
     let has_any = |text: &str, names: &[&str]| names.iter().any(|name| text.contains(name));
     let has_database =
         settings.keys().any(|key| key.starts_with("spring.datasource.") && key.ends_with("url"));
     if has_any(&application.build_text, &DATABASE_STARTERS)
         && !has_database
-        && !has_any(&build_text, &EMBEDDED_DATABASES)
+        && !has_any(&all_build_files, &EMBEDDED_DATABASES)
     {
         warn_with_hint(
             "the application needs a database, and its settings name none: it needs SPRING_DATASOURCE_URL",

@@ -97,6 +97,7 @@ pub(super) fn select(mut modules: Vec<Application>, name: &str) -> Result<Applic
 
     let best = modules.iter().map(Application::likelihood).max();
     modules.retain(|module| Some(module.likelihood()) == best);
+    // Samples go first, since the last module is taken.
     modules.sort_by_key(|module| !module.is_sample());
 
     let mut module = modules.pop().ok_or_else(|| Error::invalid(context, "no module builds a jar"))?;

@@ -50,6 +50,7 @@ fn configured_properties() -> Vec<(String, String)> {
     definitions.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
+/// Adds the module of a POM to `modules`, after the modules that it lists.
 fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -> Result<()> {
     let context = format!("reading {}", path.display());
     if depth == MAX_DEPTH {
@@ -76,6 +77,7 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
     module.properties.extend(configured_properties());
     module.has_spring_boot_parent |=
         elements(project, &["parent"]).any(|node| setting(node).1 == "spring-boot-starter-parent");
+    // A later value replaces an earlier one, so the project's own version and group win over those of its parent.
     for node in
         elements(project, &["parent"]).chain(elements(project, &[])).chain(elements(project, &["build"]))
     {
@@ -106,6 +108,7 @@ fn read(path: &Path, parent: &Module, depth: usize, modules: &mut Vec<Module>) -
         read(&if path.is_file() { path } else { path.join("pom.xml") }, &module, depth + 1, modules)?;
     }
 
+    // This comes after the nested modules, which do not inherit these plugins but look for the file themselves.
     for (file, plugins) in module.conditional_plugins.clone() {
         if module.directory.join(file).exists() {
             for (name, settings) in plugins {
@@ -141,6 +144,7 @@ fn elements<'a, 'b>(
     parent.into_iter().flat_map(|node| node.children()).filter(Node::is_element)
 }
 
+/// Returns the name and the text of an element.
 fn setting(node: Node) -> (String, String) {
     (node.tag_name().name().to_owned(), node.text().unwrap_or_default().trim().to_owned())
 }
@@ -159,6 +163,7 @@ impl Module {
 
     /// Replaces the known properties.
     fn expand(&self, text: &str) -> String {
+        // A value may refer to further properties, so all are replaced several times over.
         let replacements = std::iter::repeat_n(&self.properties, MAX_DEPTH).flatten();
         replacements.fold(text.to_owned(), |text, (name, value)| {
             if text.len() > MAX_VALUE_BYTES { text } else { text.replace(&format!("${{{name}}}"), value) }

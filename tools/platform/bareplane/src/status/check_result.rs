@@ -98,7 +98,8 @@ fn problem_id(identity: &str, tracker: &Tracker) -> String {
         };
         format!("{:.MAX_ID_BYTES$}", identity.bytes().map(encode_byte).collect::<String>())
     };
-    Some(encode(b"-_.~")).filter(|id| tracker.is_raised(id)).unwrap_or_else(|| encode(b"-_.~!*'()"))
+    let id_of_newer_jq = encode(b"-_.~");
+    if tracker.is_raised(&id_of_newer_jq) { id_of_newer_jq } else { encode(b"-_.~!*'()") }
 }
 
 impl CheckResult {
@@ -193,7 +194,8 @@ impl CheckResult {
     }
 }
 
-/// Returns the checks of the host that have run lately. Zabbix drops the items that a discovery leaves out.
+/// Returns the checks of the host that have run lately, and deletes the markers of the others. Zabbix drops the items
+/// that a discovery leaves out.
 fn recent_checks(directory: &Path) -> BTreeSet<String> {
     let is_expired = |marker: &fs::DirEntry| {
         let age =
@@ -264,10 +266,11 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     let ended = tracker.end_run(Hold::None, |id, _| is_found(id) || !result.is_complete());
     let has_problems = !notices.is_empty();
 
-    // The problems are saved before they are sent, so that a later run ends them.
+    // The problems are saved before they are sent, so that a later run ends them. If they cannot be saved, none is
+    // sent, and the triggers of the check's summary raise the alarm instead.
     let is_saved = update_state(&state_file, &notices, &[]).is_ok();
     let triggers = if is_saved { Triggers::Silence } else { Triggers::All };
-    if triggers == Triggers::All {
+    if !is_saved {
         notices.clear();
     }
 
@@ -282,7 +285,7 @@ pub(crate) fn run(args: &ReportArgs, out: &mut Out) -> Result {
     for value in &delivery.refused {
         out.emit(value)?;
     }
-    if triggers == Triggers::Silence {
+    if is_saved {
         update_state(&state_file, &notices, &ended)?;
     }
 

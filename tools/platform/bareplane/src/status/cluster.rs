@@ -111,6 +111,8 @@ pub(super) fn balancers(survey: &Survey) -> Report {
 
 /// Adds a finding for the backends without any server, and one for each server that is out of the others.
 fn backends(survey: &Survey, running: &[&platform::Host], report: &mut Report) {
+    // The key has the name and status of a single server that is out, or `None` if no server of the backend is up,
+    // and whether the backend is that of the API. The value has the backends, and the balancers that report this.
     let mut outages: BTreeMap<_, (BTreeSet<String>, BTreeSet<&str>)> = BTreeMap::new();
     let is_up = |server: &Server| ["up", "unchecked"].contains(&server.status.as_str());
     for (host, probe) in survey.results(running.iter().copied(), "haproxy", report) {
@@ -167,6 +169,7 @@ fn is_standby(survey: &Survey, host: &str) -> bool {
 /// Adds the problems of the virtual addresses, and says who holds them.
 fn addresses(survey: &Survey, running: &[&platform::Host], report: &mut Report) -> String {
     let mut views: BTreeMap<String, Vec<(&str, VirtualAddress)>> = BTreeMap::new();
+    // This call only adds a finding for each check without a result.
     survey.results(running.iter().copied(), "vip", report);
 
     // A balancer whose daemons are down may still have the address.
@@ -204,6 +207,7 @@ fn addresses(survey: &Survey, running: &[&platform::Host], report: &mut Report) 
 pub(super) fn etcd(survey: &Survey) -> Report {
     let mut report = Report::new("etcd");
     let mut members_summary = "members not checked".to_owned();
+    // etcd-check may list the members although it ends with status 3. That is reported as a lost quorum.
     let has_members = |probe: &Probe| {
         probe.has_result() || probe.status == Some(3) && !probe.records::<Member>("etcd-member").is_empty()
     };
@@ -262,7 +266,8 @@ pub(super) fn nodes(survey: &Survey) -> Report {
     report.with_summary(format!("{ready} of {total} ready{versions}"))
 }
 
-/// Whether any node has the unit of a default. A cluster of an earlier release gets it with its next apply.
+/// Whether the unit that the document's `key` asks for should be checked. If every node lacks it, this adds one
+/// warning and returns false: a cluster of an earlier release gets the unit with its next apply.
 fn is_installed(survey: &Survey, key: &str, unit: &str, report: &mut Report) -> bool {
     let units: Vec<_> =
         survey.nodes().filter_map(|host| survey.probes.get(&host.name, "units").unit(unit)).collect();

@@ -20,7 +20,8 @@ use super::watchdog::read_secret;
 use super::zabbix;
 
 const MAX_PAUSE: Duration = Duration::from_mins(4);
-/// Longer than two runs, since Zabbix's minute is a little longer than ours; and a run short of `MAX_PAUSE`.
+/// The time without a message after which the problem is reopened. It exceeds two runs, since Zabbix sends a little
+/// less often than once a minute, and leaves one more run before `MAX_PAUSE`.
 const REOPEN_PAUSE: Duration = Duration::from_secs(150);
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_RESPONSE_BYTES: u64 = 1 << 20;
@@ -178,10 +179,10 @@ pub(super) fn check(platform: &Platform) -> Option<Outage> {
         .request("apiinfo.version", &json!({}), None)
         .map(|bytes| String::from_utf8_lossy(&bytes).to_lowercase());
 
-    if response
+    let has_database_error = response
         .as_ref()
-        .is_ok_and(|text| text.contains("connecting to database") || text.contains("database error"))
-    {
+        .is_ok_and(|text| text.contains("connecting to database") || text.contains("database error"));
+    if has_database_error {
         return Some(Outage::Refusal("Zabbix has no connection to its database".to_owned()));
     }
 
@@ -198,11 +199,13 @@ pub(super) fn check(platform: &Platform) -> Option<Outage> {
 
     let id = newest.as_ref().ok().and_then(Value::as_str).unwrap_or_default();
     let known_id = fs::read_to_string(last_message_file()).ok();
+    // Only what this host has once got from the API can be missing now.
     let is_alive = match access.record() {
         Access::None => true,
         Access::Version => has_version,
         Access::Messages => !id.is_empty() && known_id.as_deref() != Some(id),
     };
+    // Writing the file restarts the pause, which is measured from the file's time.
     if is_alive || known_id.is_none() {
         _ = fs::write(last_message_file(), id);
     }

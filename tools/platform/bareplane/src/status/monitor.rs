@@ -117,7 +117,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
 
     let sent_file = Path::new(MONITOR_DIR).join("sent");
     let mut outage = None;
-    // Until the first success, cluster-up is watching.
+    // The file exists once Zabbix has accepted a run. Until then, cluster-up itself reports a failure.
     if host.has_role(Role::ControlPlane) && sent_file.exists() {
         outage = watch_zabbix(&watchdog, host, &endpoint.server, connection, result.as_ref().err());
     }
@@ -246,7 +246,8 @@ fn reports_for_cluster(platform: &Platform, host: &Host) -> bool {
     first_open.is_none_or(|first| first.name == host.name)
 }
 
-/// Keeps of the hardware only what follows from `monitoring.limits`. The template `Bareplane machine` has the rest.
+/// Drops the findings about hardware, except those that follow from `monitoring.limits`. Zabbix raises the others
+/// itself, by the template `Bareplane machine`. `by_machine` are the findings by the machines' own limits.
 fn drop_machine_alarms(reports: &mut [Report], poller: &str, by_machine: &[Finding]) {
     let is_same = |left: &Finding, right: &Finding| {
         (&left.target, &left.check, left.status) == (&right.target, &right.check, right.status)

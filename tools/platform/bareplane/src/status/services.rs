@@ -201,6 +201,7 @@ fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
         report.adopt(silences, |finding| {
             with_platform(survey, &shell_line(&["zbx-sync", "silence", &finding.target, "--end"]))
         });
+        // The silences are only notes, and so far the only findings of the report.
         report.notes.append(&mut report.findings);
         report.adopt(findings, |_| next.clone());
     }
@@ -209,7 +210,8 @@ fn judge_recipients(survey: &Survey, probe: &Probe, report: &mut Report) {
     let next = with_platform(survey, "zbx-sync notify check");
     let finding = report.add(Status::Unknown, "recipients-not-checked", "zabbix", reason, &next);
 
-    // Zabbix's login is not at hand everywhere that the status is. The check is then not for this machine.
+    // `status` may run on a machine without Zabbix's login. A check that fails for that reason (status 2) is only a
+    // warning, or a note if the document names recipients.
     let secret = survey.platform.logins.get("zabbix").and_then(|login| login.secret()?.parse().ok());
     if probe.status != Some(2) || secret.is_some_and(|secret| cli::read_secret_bytes(&secret).is_ok()) {
         return;
@@ -250,6 +252,7 @@ pub(super) fn logs(survey: &Survey) -> Report {
         }
     }
 
+    // Only `status` searches the logs. A host's timer has no login for that, and checks that the servers respond.
     let Some(search) = survey.probes.local("logs").next() else {
         if let Some((_, probe)) = survey.cluster_result("log-servers", Probe::has_result, &mut report) {
             report.adopt(probe.records("finding"), |finding| shell_line(&["curl", "-v", &finding.target]));

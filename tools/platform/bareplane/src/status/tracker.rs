@@ -1,6 +1,9 @@
 //! The problems that the last runs have seen, for `monitor` and for monitor-check.
 //!
 //! It counts runs, not time, so that a host that was stopped raises and ends nothing early.
+//!
+//! A run of `monitor` calls `begin_run`, then `see` on the entry of each problem that it finds, `raise` on those that
+//! have lasted, and `end_run`. monitor-check counts nothing, and calls only `raise` and `end_run`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,8 +14,9 @@ use cli::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 const VERSION: u64 = 2;
-/// The runs for which an alarm outlasts its problem; and if that has come back before.
+/// The runs for which an alarm outlasts its problem.
 const HOLD_RUNS: u32 = 2;
+/// The same for a problem that has gone and come back before.
 const FLAPPING_HOLD_RUNS: u32 = 30;
 /// The runs for which an alarm that has ended is remembered.
 const MEMORY_RUNS: u32 = 60;

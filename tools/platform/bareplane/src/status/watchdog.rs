@@ -17,7 +17,7 @@ use super::heartbeat::Outage;
 use super::http::Endpoint;
 use super::{connection, curl};
 
-/// Has the start of an outage. A full disk does not affect /run.
+/// The time of the directory `start` in here is the start of an outage. A full disk does not affect /run.
 const OUTAGE_DIR: &str = "/run/bareplane-zabbix-outage";
 /// The third failed run in a row sends the message, so that a restart of Zabbix sends none.
 const MIN_OUTAGE: Duration = Duration::from_secs(100);

@@ -36,7 +36,7 @@ fn number(path: impl AsRef<Path>) -> Option<u64> {
     read(path)?.parse().ok()
 }
 
-/// The status names the host as the target.
+/// Returns a warning without a target, which `status` sets to the host.
 fn warn(rule: Rule, part: &str, why: String) -> Finding {
     Finding { why, file: Some(part.to_owned()), ..rule.finding("", Status::Warn) }
 }
@@ -100,7 +100,8 @@ fn conntrack(root: &Path) -> Option<Finding> {
     ))
 }
 
-/// Each further package touches the file again, so its birth counts.
+/// Warns of a reboot that has been pending for too long. Each further package touches the marker file again, so the
+/// time of its creation counts.
 fn reboot(root: &Path) -> Option<Finding> {
     let metadata = fs::metadata(root.join("run/reboot-required")).ok()?;
     let since = metadata.created().into_iter().chain(metadata.modified()).min()?;

@@ -1,7 +1,7 @@
 //! Lets one alarm stand for the problems of many workloads.
 //!
-//! A group has problems of one kind, so that it hides no other. A problem stays in its group until it ends. A group takes single further problems only for a while, so that one that is
-//! never repaired hides no later failure.
+//! A group has problems of one kind, so that it hides no other. A problem stays in its group until it ends. A group
+//! takes single further problems only for a while, so that one that is never repaired hides no later failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +17,7 @@ use crate::status::zabbix::{level, plain_title};
 const OPEN_RUNS: u32 = 15;
 const MAX_RAISED: usize = 50;
 const MAX_NAMED: usize = 60;
+/// A group raises a new alarm at 10, 100 and 1000 members.
 const MAX_POWER: u32 = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -113,6 +114,7 @@ pub(super) fn form<'a>(
         }
     }
 
+    // One round for each of the three `causes`, so that a problem joins the most telling group that it can.
     for rank in 0..3 {
         let mut candidates: BTreeMap<Key, Vec<&Problem>> = BTreeMap::new();
         for problem in problems.iter().filter(|problem| !tracker.is_raised(&problem.id())) {

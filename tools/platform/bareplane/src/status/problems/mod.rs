@@ -42,6 +42,7 @@ pub(super) struct Situation<'a> {
     pub(super) is_working_time: bool,
 }
 
+/// Returns the number of runs that must see a problem, with the period in which Zabbix counts them.
 fn period(runs: u8) -> (u8, &'static str) {
     match runs {
         ..=2 => (runs, "150s"),
@@ -85,6 +86,7 @@ fn collect(reports: &[Report]) -> Vec<Problem<'_>> {
     });
 
     // A workload's own finding may rank before that of its worst pod, which has the kind.
+    // `id_at(false)` serves as the identity here, since it is the same for a warning and a failure.
     let mut kinds = BTreeMap::new();
     for problem in problems.iter().filter(|problem| !problem.is_count_of_pods()) {
         kinds.entry(problem.id_at(false)).or_insert_with(|| problem.kind.clone());
@@ -172,6 +174,7 @@ fn raise(notices: Vec<Notice>, situation: &Situation, tracker: &mut Tracker) -> 
             continue;
         }
 
+        // This host has counted the runs, so Zabbix opens the problem with the first value.
         if situation.counter != Counter::Zabbix {
             entry.raise();
             notice.delay = period(1);

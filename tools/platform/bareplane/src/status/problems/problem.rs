@@ -172,17 +172,19 @@ impl<'a> Problem<'a> {
 
         // A lost quorum is no mere effect of the hosts that are down.
         let has_own_effects = self.is_urgent() && self.rule.effects != Effects::Nothing;
-        self.rule.causes.contains(&cause.rule.check) && !has_own_effects
-            || match cause.rule.effects {
-                Effects::Nothing => false,
-                Effects::Host => is_same_host,
-                Effects::HostExceptNode => is_same_host && !check.starts_with("node-"),
-                Effects::UnknownsOfHost => is_same_host && self.finding.status == Status::Unknown,
-                Effects::Areas(areas) => {
-                    areas.contains(&self.area)
-                        && (cause.is_urgent() || cause.finding.status == Status::Unknown)
-                }
+        if self.rule.causes.contains(&cause.rule.check) && !has_own_effects {
+            return true;
+        }
+
+        match cause.rule.effects {
+            Effects::Nothing => false,
+            Effects::Host => is_same_host,
+            Effects::HostExceptNode => is_same_host && !check.starts_with("node-"),
+            Effects::UnknownsOfHost => is_same_host && self.finding.status == Status::Unknown,
+            Effects::Areas(areas) => {
+                areas.contains(&self.area) && (cause.is_urgent() || cause.finding.status == Status::Unknown)
             }
+        }
     }
 
     /// During an operation only the failures of other hosts, and those that users notice, call a person.
