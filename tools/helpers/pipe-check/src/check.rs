@@ -139,11 +139,7 @@ impl ScriptChecker<'_> {
 
         match self.catalog.tool(name) {
             Some(tool) => self.check_known_command(name, tool, args, stage.line, input),
-            None if PASS_THROUGH_COMMANDS.contains(&name.as_str())
-                && args.iter().all(|arg| arg.starts_with('-') || name != "cat") =>
-            {
-                input
-            }
+            None if passes_input_through(name, args) => input,
             None => {
                 if has_known_neighbor
                     && !name.contains(UNKNOWN)
@@ -289,6 +285,7 @@ impl ScriptChecker<'_> {
                 }
 
                 let mut content = output;
+                // The first pipeline is the added `set -o pipefail`.
                 for pipeline in script.pipelines.iter().skip(1) {
                     content = self.check_pipeline(pipeline, content);
                 }
@@ -300,6 +297,12 @@ impl ScriptChecker<'_> {
             None => output,
         }
     }
+}
+
+/// Whether a command prints lines of its input unchanged. `cat FILE` prints that file instead.
+fn passes_input_through(name: &str, args: &[String]) -> bool {
+    let prints_file = name == "cat" && args.iter().any(|arg| !arg.starts_with('-'));
+    PASS_THROUGH_COMMANDS.contains(&name) && !prints_file
 }
 
 /// Strips leading wrapper commands, such as `exec` or `sudo`, and their options.

@@ -74,6 +74,8 @@ impl Attempt<'_> {
         Ok((outcome, stdout_file))
     }
 
+    /// Waits for the command. At the deadline it gets SIGTERM, and a signal to this process is forwarded to it. Either
+    /// starts a grace period, after which it gets SIGKILL. `deadline` below is the end of the current stage.
     fn wait(&self, mut child: Child, stop: &StopSignal) -> Result<Outcome> {
         let process_group = Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX));
         let mut deadline = self.deadline;
@@ -87,7 +89,7 @@ impl Attempt<'_> {
             }
 
             let now = Instant::now();
-            if let (false, Some(signal)) = (signal_forwarded, stop.signal()) {
+            if !signal_forwarded && let Some(signal) = stop.signal() {
                 signal_forwarded = true;
                 deadline = now + TERM_GRACE_PERIOD;
                 signal_group(process_group, Signal::try_from(signal).unwrap_or(Signal::SIGTERM));

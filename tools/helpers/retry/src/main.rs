@@ -88,7 +88,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
 
         let attempt_deadline = args
             .attempt_timeout
-            .map_or(deadline, |attempt_deadline| deadline.min(Instant::now() + *attempt_deadline));
+            .map_or(deadline, |timeout| deadline.min(Instant::now() + *timeout));
         let (outcome, output) = Attempt {
             command: &args.command,
             stdin_file: stdin_file.as_ref(),
@@ -102,7 +102,8 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         let next_delay = retry.next_delay(None);
         if should_retry && let Ok(pause) = next_delay {
             cli::verbose(format!("running {program}: {outcome}, next attempt in {} ms", pause.as_millis()));
-            if !stop.sleep(pause) {
+            let is_interrupted = stop.sleep(pause);
+            if !is_interrupted {
                 continue;
             }
         }
