@@ -62,6 +62,7 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
                 findings.push(no_effect_finding(manifest, setting, first_pool, live_cidr, fix));
             }
             Some(pool) => {
+                // The finding points at `size`, which may be commented out. Only the active `size_setting` counts.
                 let mut sizes = manifest.settings.iter().filter(|size| size.kind == SettingKind::BlockSize);
                 let size = sizes.find(|size| size.family == setting.family).unwrap_or(setting);
                 let size_setting = manifest.active(SettingKind::BlockSize, setting.family).next();
@@ -74,11 +75,11 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
                 let desired_size =
                     size_setting.and_then(|size| size.value.as_ref()?.parse().ok()).or(platform_size);
 
-                if let (Some(desired_size), Some(live_cidr)) = (desired_size, pool.spec.block_size)
-                    && desired_size != live_cidr
+                if let (Some(desired_size), Some(live_size)) = (desired_size, pool.spec.block_size)
+                    && desired_size != live_size
                 {
                     let fix = "add a new pool, disable the old one, and restart its pods (Calico: change IP pool block size)";
-                    let finding = no_effect_finding(manifest, size, pool, live_cidr.to_string(), fix);
+                    let finding = no_effect_finding(manifest, size, pool, live_size.to_string(), fix);
                     findings.push(Finding { want: Some(desired_size.to_string()), ..finding });
                 }
             }

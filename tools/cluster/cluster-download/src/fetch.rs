@@ -81,6 +81,7 @@ impl<'a> Fetcher<'a> {
 
         let is_authentic = parts.iter().all(|part| part.is_authentic);
         let mut contents: Vec<_> = parts.into_iter().map(|part| part.content).collect();
+        // The repositories for apt and for rpm may have the same key.
         let keys = |content: &Vec<u8>| pki::openpgp::parse(content).map(|keyring| keyring.keys).ok();
         contents.dedup_by(|a, b| keys(a) == keys(b));
         Ok(Fetched { content: contents.join(&b'\n'), is_authentic })
@@ -175,6 +176,8 @@ fn resolve(base: &str, location: &str) -> String {
     if location.starts_with("https://") || location.starts_with("http://") {
         return location.to_owned();
     }
+    // The parts of `https://host/a/b` are `https:`, an empty one, the host, `a` and `b`. A location such as `//other/c`
+    // keeps only the scheme, `/c` also the host, and `c` all but the last segment of the path.
     let parts: Vec<&str> = base.split('?').next().unwrap_or(base).split('/').collect();
     let (kept, rest) = match location.strip_prefix('/') {
         Some(rest) => (if rest.starts_with('/') { 1 } else { 3 }, rest),

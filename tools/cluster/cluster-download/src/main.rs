@@ -148,7 +148,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
     }
 
-    // Neither a wrong file nor an invalid document may pass for a missing network.
+    // The lowest status wins: a wrong file (1) or an invalid document (2) must not pass for a missing network (3).
     errors.sort_by_key(|error| std::cmp::Reverse(error.status()));
     let last_error = if answer == Answer::Yes { errors.pop() } else { None };
     for error in &errors {
@@ -165,6 +165,7 @@ struct Store<'a> {
     saved: PathBuf,
     /// The directory for new downloads.
     target: PathBuf,
+    /// Whether first uses are written to the lock file; not with `--out`.
     is_recording: bool,
     comparison_time_left: Duration,
 }

@@ -102,12 +102,8 @@ impl Manifest<'_, '_> {
         for pool in earlier_settings
             .filter(|pool| pool.kind == SettingKind::Cidr && pool.state == SettingState::Active)
         {
-            if pool
-                .value
-                .as_deref()
-                .and_then(|text| text.parse().ok())
-                .is_some_and(|pool_cidr| cidr.overlaps(&pool_cidr))
-            {
+            let pool_cidr = pool.value.as_deref().and_then(|text| text.parse::<Cidr>().ok());
+            if pool_cidr.is_some_and(|pool_cidr| cidr.overlaps(&pool_cidr)) {
                 let reason = format!("it overlaps another pool, {}", pool.field);
                 findings.push(Finding {
                     reference: Some(IPPOOL_REFERENCE.into()),

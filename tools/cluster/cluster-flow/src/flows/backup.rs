@@ -133,7 +133,7 @@ impl Part<Args> for Backup {
 /// Tries one control plane after the other. The records of failed attempts are printed only if all fail.
 fn save_on_any(run: &mut Run, hosts: &Hosts) -> Outcome<Hosted<EtcdBackup>> {
     let dir = format!("{}/outgoing", run.platform().cluster.backup.dir);
-    // That prunes the leftover of a killed run.
+    // `--keep 1` deletes the file that a killed run has left there.
     let command = Remote::command("etcd-check", "backup")
         .arg("--dir")
         .arg(Arg::literal(&dir))

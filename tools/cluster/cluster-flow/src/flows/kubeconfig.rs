@@ -202,7 +202,7 @@ impl Part<Request> for Issue {
 
     fn preflight(&self, run: &mut Run, args: &mut Request, _: &Hosts) -> Outcome<Hosts> {
         let issuer = find_issuer(run)?;
-        // The file would do more than its role says.
+        // Bindings add up, so another role of this user would give the kubeconfig more rights than `--role` says.
         if args.terms.role.is_some() {
             let name = format!("roles.{}", args.user);
             if !run.platform().accepts(&name) {

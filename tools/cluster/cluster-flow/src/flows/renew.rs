@@ -236,8 +236,10 @@ impl Part<Renewal> for Renew {
 
     fn plan(&self, run: &mut Run, renewal: &mut Renewal, hosts: &Hosts, records: Vec<String>) -> Outcome {
         let may_be_down = !renewal.expired_hosts(run).is_empty();
-        // Otherwise the roll's check prints them.
-        if (renewal.within.is_none() && !renewal.is_degraded) || may_be_down {
+        // With `--within` or a control plane down, the plan of the roll prints the records itself. With expired
+        // certificates the cluster may be down, so no roll is planned.
+        let roll_prints_records = renewal.within.is_some() || renewal.is_degraded;
+        if !roll_prints_records || may_be_down {
             run.report.lines(records);
             run.findings.is_unresolved = true;
         }

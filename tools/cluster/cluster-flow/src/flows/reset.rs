@@ -164,6 +164,7 @@ fn identify(run: &mut Run, hosts: &Hosts) -> Outcome<Option<String>> {
         run.query(hosts, &Remote::standalone_step("identify"))?.records("node-identity")?;
     let ranks: BTreeMap<_, _> =
         hosts.iter().enumerate().map(|(index, host)| (host.name(), (host.is_selected, index))).collect();
+    // First come the hosts that know the cluster's name, the control planes, and of those the ones that stay.
     identities
         .sort_by_key(|identity| (identity.cluster.is_empty(), ranks.get(identity.host.as_str()).copied()));
 
@@ -319,6 +320,7 @@ impl Part<Removal> for Leave<'_> {
 
         run.on_exit = Some((balancers.clone(), set_state("ready")));
         run.query(&balancers, &set_state("drain"))?;
+        // The pods of a silent node may still run, so they are stopped before node-replace deletes them by force.
         if is_silent {
             reset(run, host, Verb::Apply)?;
         }

@@ -135,9 +135,7 @@ struct Restore {
 pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
     if let Some(identity) = &args.identity {
         args.from = fetch_backup(run, &args.from, identity)?;
-    } else if Path::new(&args.from).extension() == Some("age".as_ref())
-        || args.from == "latest" && !Path::new("latest").exists()
-    {
+    } else if is_encrypted(&args.from) {
         return run.refuse(2, "an encrypted backup needs its private key: add --identity FILE");
     }
 
@@ -172,6 +170,8 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
         )?;
     }
 
+    // Print the plan's next steps, and its other records unless the restore has applied them. `Restore::check` has
+    // reported its findings.
     let mut remaining = restore.plan.without("ssh-result");
     remaining.retain(|line| match Outline::parse(line).record.as_str() {
         "next-step" => true,
@@ -186,6 +186,12 @@ pub(super) fn run(run: &mut Run, mut args: Args) -> Outcome {
         run.report.records(&[Hosted { host: None, inner }]);
     }
     Ok(())
+}
+
+/// Whether `--from` names an encrypted file, or the newest backup of the off-site store.
+fn is_encrypted(from: &str) -> bool {
+    let names_store = from == "latest" && !Path::new("latest").exists();
+    Path::new(from).extension() == Some("age".as_ref()) || names_store
 }
 
 /// Returns the control plane that holds the list of roles from before the restore.
@@ -372,7 +378,7 @@ fn restart_kubelets(run: &mut Run, _: &Restore, hosts: &Hosts) -> Outcome {
     Ok(())
 }
 
-/// A roll that was cut short may have left a control plane out of haproxy.
+/// Aborts an unfinished roll, which may have left a control plane out of haproxy, and finishes the restore.
 fn finish(run: &mut Run, restore: &Restore, hosts: &Hosts) -> Outcome {
     if run.may_have_unfinished_roll() {
         abort_roll(run)?;

@@ -138,6 +138,7 @@ fn distribute_keys(run: &mut Run, nodes: &Hosts) -> Outcome<RotationKeys> {
     let mut keys: RotationKeys = serde_json::from_str(&json)
         .map_err(|_| Error::unavailable("reading the new keys", "they are damaged"))?;
     run.copy(&planes, &[run.work.write("rotation.json", json)?], KEYS_FILE)?;
+    // The workers get only the public parts.
     keys.private_ca_key.clear();
     keys.private_token_key.clear();
     keys.other_authorities.clear();

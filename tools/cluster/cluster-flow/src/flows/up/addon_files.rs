@@ -214,6 +214,8 @@ fn check_helm(run: &mut Run) -> Outcome {
     Ok(())
 }
 
+/// Stages the files of an add-on: its manifest, or a chart's values, secrets and archive, in this order. If the add-on
+/// is not available or its values cannot be rendered, that is a local problem, and files are missing.
 pub(super) fn stage_files(run: &mut Run, addon: &Addon, downloads: &[Download]) -> Outcome<Vec<HostFile>> {
     let document = Rc::clone(&run.document);
     let renderer = Renderer { platform: &document.platform, addon };

@@ -21,6 +21,10 @@ use crate::run::Run;
 
 const MAX_CHANGES: usize = 1000;
 
+/// The record of the last run, and the recording of this one.
+///
+/// A run calls `read` and `compare` in its preflight, `begin` before its first change, `finish_part` after each part,
+/// and `finish` at its end.
 #[derive(Default)]
 pub(super) struct Applied {
     /// The newest copy; `None` if the cluster has none.
@@ -200,8 +204,9 @@ impl Applied {
     /// An old copy of the document must not undo a colleague's work, delete data or remove a protection.
     fn check(&self, run: &mut Run, change: &KeyChange) {
         let key = &change.key;
-        let former = digest(&change.after);
-        let undone = self.history().iter().rfind(|old| old.key == *key && old.before_sha256 == former);
+        // An earlier change is undone if this one brings back the value from before it.
+        let new_digest = digest(&change.after);
+        let undone = self.history().iter().rfind(|old| old.key == *key && old.before_sha256 == new_digest);
 
         // The document must name an add-on's removal, so no old copy causes it.
         let deletes_data = change.class == ChangeClass::DeletesData && change.item_of("addons").is_none();
@@ -255,6 +260,7 @@ impl Applied {
             }
         };
 
+        // Try the edit on a copy, to see whether it would change the record.
         let mut completed = self.record.clone();
         if let Some(record) = &mut completed
             && let Some(text) = &self.text

@@ -351,6 +351,7 @@ impl Renderer<'_> {
             ));
         }
 
+        // As `kafka` returns them, the second object is the cluster, and its second listener the published one.
         let spec = &mut objects[1]["spec"];
         let mut listener = spec["kafka"]["listeners"][1].take();
         let certificate = json!({"secretName": tls::SECRET, "certificate": "tls.crt", "key": "tls.key"});

@@ -1,7 +1,8 @@
 //! Brings the safe defaults to a cluster that was built without them.
 //!
-//! A default that the document does not name, and that the cluster lacks, is held back by a run that could not finish
-//! it. One that could cause an outage stops the run until the document names it.
+//! This concerns the defaults that the document does not name and that the cluster lacks. A run without the part or
+//! the hosts that such a default needs holds it back: the default stays off. A default that could cause an outage stops
+//! the run until the document names it.
 
 use platform::{ApiServer, Platform, SafeDefault};
 use records::host_files::FIREWALL_RULES;
@@ -62,7 +63,8 @@ fn is_present(run: &Run, applied: Option<&Platform>, default: SafeDefault) -> bo
     has_new_groups || planes.iter().any(|host| host.flag(flag.name) == Some(&flag.value))
 }
 
-/// Whether a set-up that left no record had the defaults: a file of ours is in use that the document does not ask for.
+/// Whether a cluster without an applied document was set up with the defaults. It was if an API server uses the file
+/// of the default for Pod Security, although the document does not name that setting.
 fn is_built_with_defaults(run: &Run, implied: &[SafeDefault]) -> bool {
     implied.contains(&SafeDefault::PodSecurity) && is_present(run, None, SafeDefault::PodSecurity)
 }

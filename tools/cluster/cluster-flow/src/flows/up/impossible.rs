@@ -31,6 +31,8 @@ const SETTINGS_OF_KEYS: [(&str, &str); 4] = [
 
 /// Forbids the run for each impossible change. One that the cluster does not confirm gets a milder class.
 pub(super) fn check(run: &mut Run, up: &mut Up) -> Outcome {
+    // A run that only verifies is neither checked nor recorded. Nor is one that only sets up repositories and
+    // packages, if there is no applied document to compare with.
     let is_passive = up.selection.has_only(&[&Repositories, &Packages]) && up.applied.platform.is_none();
     if is_passive || up.selection.has_only(&[&Verify]) {
         up.applied.do_not_record();
@@ -48,6 +50,7 @@ pub(super) fn check(run: &mut Run, up: &mut Up) -> Outcome {
     let differences = compare_other_nodes(run, up)?;
     let mut refused = changed_servers(run, up)?;
     for mut change in std::mem::take(&mut up.applied.changes) {
+        // The virtual address can move only after the change of the extra addresses has reached all hosts.
         if change.key == VIPS && up.applied.is_pending(EXTRA_VIPS) {
             change.class = ChangeClass::Impossible;
         }
@@ -265,6 +268,7 @@ fn shows_change(finding: &HostFinding, change: &KeyChange) -> bool {
 
 /// Returns the impossible changes to the running servers of the add-ons `kafka` and `elastic`.
 fn changed_servers(run: &mut Run, up: &Up) -> Outcome<Vec<KeyChange>> {
+    // This becomes the document with the values that the servers have now.
     let mut running = run.platform().clone();
     for name in ["kafka", "elastic"] {
         let is_changed = up.applied.changes.iter().any(|change| change.item_of("addons") == Some(name));

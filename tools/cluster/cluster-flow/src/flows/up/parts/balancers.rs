@@ -101,6 +101,7 @@ impl Part<Up> for Balancers {
     }
 }
 
+/// Whether the run changes the addresses or the router ID that keepalived advertises.
 fn changes_adverts(run: &Run, up: &Up, holders: &Hosts) -> bool {
     let held: Vec<_> = holders.iter().flat_map(|host| &host.state).flat_map(|state| &state.vips).collect();
     ["network.extra_vips", "load_balancing.vrid"].iter().any(|key| up.applied.is_changing(key))

@@ -126,7 +126,7 @@ fn converge(
     let seed = run.seed();
     let marker = Remote::system("test").args(["-e", &format!("{ADDON_MARKERS_DIR}/{ADDON}")]);
 
-    // Only status 1 shows that it is absent.
+    // A daemon set that may be installed is removed first. Only status 1 of `test` shows that its marker is absent.
     if daemon_set.is_removed() && run.is_running() && !run.result_of(&seed, &marker)?.is_negative() {
         daemon_set.converge(run, &seed, verb)?;
     }
