@@ -2,6 +2,10 @@
 //!
 //! It needs neither the API nor Bareplane's commands on the hosts, so it also covers a set-up and a restore. It needs no
 //! majority, since a restore follows the loss of one. The sessions end when this process does, however it ends.
+//!
+//! Each session runs `lock.sh`, which prints `lock-ready` and then reads the name of this run. It responds with
+//! `lock-held` and the name of the previous holder, or with `lock-busy` and that of the present one. After `lock-held`,
+//! each line that it reads is a heartbeat.
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -86,7 +90,8 @@ impl ClusterLock {
         Ok(Some(Self(state)))
     }
 
-    /// Fails if the lock is lost.
+    /// Fails if the lock is lost. While it is held on no host, waits for a session to take it again. A signal ends that
+    /// wait without an error, so the caller must check for one.
     pub(crate) fn confirm(&self, stop: &StopSignal) -> cli::Result<()> {
         let lost =
             |reason: String| Err(Error::unavailable("the cluster's lock is lost", reason).hint("run again"));
@@ -123,8 +128,10 @@ impl State {
             let Some(mut session) = login.connect() else { continue };
             let Some(response) = session.request(&self.holder) else { continue };
             let (Response::Held { previous: other } | Response::Busy { holder: other }) = &response;
-            // While this run holds another host, the other run was refused there.
-            if !other.is_empty() && *other != self.holder && self.held_count.load(Ordering::SeqCst) == 0 {
+            let is_other_run = !other.is_empty() && *other != self.holder;
+
+            // As long as this run holds the lock on any host, the other run was refused there, and has changed nothing.
+            if is_other_run && self.held_count.load(Ordering::SeqCst) == 0 {
                 self.successor.set(other.clone()).ok();
             } else if matches!(response, Response::Held { .. }) {
                 self.held_count.fetch_add(1, Ordering::SeqCst);
@@ -213,7 +220,7 @@ impl Session {
         }
     }
 
-    /// Returns when the session has ended.
+    /// Sends heartbeats until the session ends.
     fn send_heartbeats(mut self) {
         while self.write(b"\n").is_some() {
             if self.lines.recv_timeout(HEARTBEAT_INTERVAL) == Err(RecvTimeoutError::Disconnected) {

@@ -7,6 +7,9 @@ use crate::outcome::Outcome;
 use crate::run::Run;
 
 /// One job of a flow. `F` holds the flow's options, and the facts that its parts share.
+///
+/// A run first calls `hosts` and `preflight` of every part that is needed. If no finding forbids the run, it then calls
+/// either `plan` or `apply` of each, in the same order, with the result of that part's preflight.
 pub(crate) trait Part<F> {
     /// The result of the preflight, without which the part cannot be planned or applied.
     type Checked;

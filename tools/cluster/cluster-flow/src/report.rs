@@ -18,7 +18,7 @@ pub(crate) struct Report {
     system: Rc<dyn System>,
     flow: String,
     terminal: Terminal,
-    /// `None` if records are printed only because standard output is no terminal.
+    /// `None` without `--format` and without a terminal on standard output. The records are then printed as JSON.
     format: Option<Format>,
     renderer: Renderer,
     step_number: usize,
@@ -63,6 +63,7 @@ impl Report {
             }
         } else {
             if stream == Stream::Stdout && self.has_total_message() {
+                // The renderer only counts the record, for the total at the end.
                 self.renderer.push(line);
             }
             self.system.print(stream, line);

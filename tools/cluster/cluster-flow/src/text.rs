@@ -61,6 +61,7 @@ pub(crate) struct Renderer {
     findings: usize,
     turns: usize,
     steps: usize,
+    /// The number of failed steps and of other records. With any, the total does not claim "no changes".
     others: usize,
 }
 
@@ -200,6 +201,7 @@ impl Renderer {
         }
 
         let mut lines = self.flush();
+        // A line without a kind is no record: a line of progress such as `[2/9] …`, a hint, or a message.
         match kind.as_str() {
             "" if line.starts_with('[') => lines.push(printable(line)),
             "" if line.starts_with("hint: ") => lines.extend(self.wrap("      ", 12, line)),

@@ -15,6 +15,7 @@ use crate::checks::{no_response, warning};
 use crate::rates::Limit::{Failures, PerMinute, Slower};
 use crate::rates::{RateRule, Rates, samples};
 
+const DEFAULT_ETCD_METRICS_PORT: u16 = 2381;
 const MAX_PAGE_BYTES: u64 = 64 << 20;
 const GROWTH_HORIZON_MINUTES: f64 = 240.0;
 
@@ -194,11 +195,16 @@ impl Survey<'_> {
         let target =
             Subject::Component { component: subject::Component::Pod(component), host: &self.host.name }
                 .to_string();
-        let page = attempts.next()?.or_else(|error| attempts.find_map(Result::ok).ok_or(error));
-        let page = page.map_err(|error| {
-            self.findings.push(no_response(&target, format!("it does not respond: {error}")));
-        });
-        Some((target, page.ok()?))
+        let first_error = match attempts.next()? {
+            Ok(page) => return Some((target, page)),
+            Err(error) => error,
+        };
+        if let Some(page) = attempts.find_map(Result::ok) {
+            return Some((target, page));
+        }
+
+        self.findings.push(no_response(&target, format!("it does not respond: {first_error}")));
+        None
     }
 
     fn check_server(
@@ -227,7 +233,7 @@ impl Survey<'_> {
         let port = flags
             .get("listen-metrics-urls")
             .and_then(|urls| urls.rsplit(':').next()?.parse().ok())
-            .unwrap_or(2381);
+            .unwrap_or(DEFAULT_ETCD_METRICS_PORT);
         let fetch = |address| {
             let response =
                 client.get(&format!("http://{}/metrics", SocketAddr::new(address, port)), deadline);

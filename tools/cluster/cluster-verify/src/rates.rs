@@ -23,7 +23,8 @@ type Filter = fn(&Sample) -> bool;
 pub(crate) enum Limit {
     /// At most one event in a hundred matches the filter.
     Failures(Filter),
-    /// At most one event of a histogram in a hundred takes more seconds than the first bucket from this bound on.
+    /// At most one event in a hundred takes longer than this many seconds. The time is rounded up to the next bound of
+    /// the histogram's buckets.
     Slower(f64),
     /// At most this many events a minute.
     PerMinute(f64),
@@ -115,6 +116,8 @@ impl Rates {
             .collect()
     }
 
+    /// Records the readings for a rule, and describes how they exceed its limit. Returns `None` if they do not, or if
+    /// there is no earlier reading to compare with.
     fn excess(&mut self, target: &str, page: &str, rule: &RateRule) -> Option<String> {
         let series: Vec<_> = samples(page, rule.metric).filter(rule.filter).collect();
         cli::verbose(format!("{target}: {}: {} series", rule.check, series.len()));
@@ -136,6 +139,7 @@ impl Rates {
             Limit::Slower(seconds) => {
                 let bound = |sample: &Sample| sample.label("le").parse().unwrap_or(f64::INFINITY);
                 let limit = series.iter().map(bound).filter(|bound| *bound >= seconds).reduce(f64::min)?;
+                // Each bucket counts all events up to its bound, so the infinite one counts them all.
                 let total = sum(&|sample| bound(sample).is_infinite());
                 let fast = sum(&|sample| (seconds..=limit).contains(&bound(sample)));
                 (total - fast, total, format!("take more than {limit:.1} s"))

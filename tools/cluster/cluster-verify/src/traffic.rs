@@ -110,6 +110,7 @@ impl Check<'_> {
                 listed.into_iter().map(|pod| (pod.spec.node_name.clone(), pod)).collect();
             let mut running = Vec::new();
             let mut findings = Vec::new();
+            // The longest wait that any node's state justifies. It stays zero if no pod is worth waiting for.
             let mut timeout = Duration::ZERO;
 
             for node in self.nodes()? {
@@ -170,16 +171,15 @@ impl Check<'_> {
 
         let mut findings = Vec::new();
         for kind in &KINDS {
-            findings.extend(senders.iter().filter_map(|(pod, targets, result)| match result {
-                Ok(round) => round.finding(&pod.spec.node_name, targets, kind),
-                Err(reason) => {
-                    if kind.0 == "pod" {
-                        Some(POD_RULE.unknown(&pod.spec.node_name, reason))
-                    } else {
-                        None
-                    }
+            for (pod, targets, result) in &senders {
+                let node = &pod.spec.node_name;
+                match result {
+                    Ok(round) => findings.extend(round.finding(node, targets, kind)),
+                    // A pod without a result is reported once, not for each kind of target.
+                    Err(reason) if kind.0 == "pod" => findings.push(POD_RULE.unknown(node, reason)),
+                    Err(_) => {}
                 }
-            }));
+            }
         }
 
         Ok(findings)

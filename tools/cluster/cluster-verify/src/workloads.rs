@@ -101,13 +101,13 @@ fn judge(lists: impl Lists, max_backup_age: Option<Duration>, clock: Clock) -> V
     let claim_use =
         nodes.as_ref().and_then(|nodes| judge_workloads(&mut api, nodes, clock, &mut findings, &mut counts));
 
-    let troubled: BTreeSet<_> =
+    let troubled_namespaces: BTreeSet<_> =
         findings.iter().filter_map(|finding| Some(finding.target.split_once('/')?.0.to_owned())).collect();
 
     // A budget that lacks pods only repeats the finding of their workload.
     let check_budget = |budget: &Object<_>| {
         let severity =
-            if troubled.contains(&budget.metadata.namespace) { Severity::Info } else { Severity::Medium };
+            if troubled_namespaces.contains(&budget.metadata.namespace) { Severity::Info } else { Severity::Medium };
         objects::check_budget(budget).map(|finding| Finding { severity, ..finding })
     };
 
@@ -157,6 +157,7 @@ struct Counts {
 }
 
 impl Counts {
+    /// Counts a workload, as unready if it has a problem, and passes that problem on.
     fn count<T>(&mut self, problem: Option<T>) -> Option<T> {
         self.total += 1;
         problem.inspect(|_| self.unready += 1)
@@ -174,6 +175,7 @@ fn judge_workloads(
     let mut index = PodIndex::new(clock, nodes);
     api.for_each("/api/v1/pods", |pod| index.add(&pod))?;
     let dead_nodes = index.dead_node_count();
+    // Each controller and job takes its pods out of this map. Those that remain at the end are judged by themselves.
     let mut owners = index.owners;
     for alarm in [DEPLOYMENT, STATEFUL_SET, DAEMON_SET] {
         api.for_each(&format!("/apis/apps/v1/{}s", alarm.check), |object: serving::Controller| {

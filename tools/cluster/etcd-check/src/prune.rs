@@ -97,7 +97,9 @@ fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::R
         has_archive |= is_newest_archive;
 
         let name = file.path.file_name().unwrap_or_default().to_string_lossy();
-        if backup.ok && name.starts_with(WAY_BACK_PREFIX) && !std::mem::replace(&mut has_way_back, true) {
+        if backup.ok && name.starts_with(WAY_BACK_PREFIX) && !has_way_back {
+            // This backup is kept, and does not count towards the retention.
+            has_way_back = true;
             kept_revision = kept_revision.max(revision);
             cluster.complete_from(file.origin);
             continue;

@@ -74,18 +74,16 @@ pub(crate) fn save(
         |node: &ControlPlane| archive::backup::Writer::start(staged_file.file(), &node.metadata, &node.files);
     let archive = control_plane.map(start_archive).transpose().context(writing())?;
     let mut hasher = SnapshotHasher::default();
-    let mut space_checked = None;
+    let mut has_checked_space = false;
 
     while let Some(chunk) = next_chunk(&mut snapshot, deadline, &stop_signal)
         .map_err(|reason| Error::unavailable(context(), reason))?
     {
         // Fail early instead of filling a disk that other services use.
-        if space_checked.is_none() {
-            space_checked = Some(ensure_free_space(
-                &staged_file,
-                target,
-                chunk.bytes.len() as u64 + chunk.remaining_bytes,
-            )?);
+        if !has_checked_space {
+            let snapshot_bytes = chunk.bytes.len() as u64 + chunk.remaining_bytes;
+            ensure_free_space(&staged_file, target, snapshot_bytes)?;
+            has_checked_space = true;
         }
         hasher.update(&chunk.bytes);
         staged_file.file().write_all(&chunk.bytes).context(writing())?;

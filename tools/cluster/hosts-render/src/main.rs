@@ -183,6 +183,7 @@ impl TargetArgs {
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
         }
+        // A socket can be bound only to an address of this host.
         let is_local: checks::AddressTest =
             if self.target.is_live() { |address| UdpSocket::bind((address, 0)).is_ok() } else { |_| false };
         let report = checks::inspect(&Machine::tree(&self.target.root), platform, host, is_local);

@@ -245,6 +245,7 @@ fn apply(
     }
     checker.failures_and_warnings().for_each(cli::warn_finding);
 
+    // If the lock was taken above, this process holds it already, and does not wait.
     let _lock = lock()?;
     if ctx.stage()? != stage {
         return Err(cli::Error::unavailable("beginning", "another run has changed this node"));

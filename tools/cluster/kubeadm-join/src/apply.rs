@@ -161,6 +161,7 @@ fn check_cluster(credentials: &Credentials, checker: &mut NodeChecker) {
     // Do not wait long if another check has already failed.
     let deadline =
         Instant::now() + if checker.has_failures() { REQUEST_TIMEOUT } else { CLUSTER_READY_TIMEOUT };
+    // The outer result is that of the request, and the inner one that of the verification.
     let verdict = loop {
         let verdict = cluster_info::fetch(&credentials.endpoint, Instant::now() + REQUEST_TIMEOUT)
             .map(|info| cluster_info::verify(&info, token, Some(&credentials.ca_cert_hash)));
@@ -198,7 +199,11 @@ fn check_cluster(credentials: &Credentials, checker: &mut NodeChecker) {
 pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut Out) -> cli::Result {
     let root = ctx.node_root.path("/");
     let lock = || NodeLock::acquire(&root, Instant::now() + timeout);
-    let _early_lock = (force || NodeLock::exists(&root)).then(lock).transpose()?;
+
+    // Locking creates the lock's file, and a run that is refused must leave nothing on the machine. So the checks run
+    // under the lock only if that file exists, or if they cannot refuse.
+    let _early_lock = if force || NodeLock::exists(&root) { Some(lock()?) } else { None };
+
     let stage = ctx.stage()?;
     let desired_settings = ctx.desired_settings()?;
     if ctx.has_joined(stage) {
@@ -225,6 +230,7 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
     }
 
     let invocation = ctx.kubeadm_invocation(stage, ctx.render_config(false)?, timeout);
+    // If the lock was taken above, this process holds it already, and does not wait.
     let _lock = lock()?;
     if ctx.stage()? != stage {
         return Err(cli::Error::unavailable("beginning", "another run has changed this node"));

@@ -158,7 +158,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Command::Check(options) => {
             let ctx = options.resolve()?;
-            ctx.credentials().map(|_| ctx.render_config(true)).transpose()?;
+            if ctx.credentials().is_some() {
+                // Rendering validates the documents and the credentials.
+                ctx.render_config(true)?;
+            }
+
             let stage = ctx.stage()?;
             let mut checker = apply::preflight(&ctx, stage)?;
             if ctx.has_joined(stage) {

@@ -334,8 +334,8 @@ pub(crate) fn check_rollout(client: &Client, addon: Addon, checker: &mut NodeChe
     let workload: Workload = get(client, &addon.path())?.unwrap_or_default();
     let status = &workload.status;
     let old_count = status.current_number_scheduled.saturating_sub(status.updated_number_scheduled);
-    let is_from_here = workload.spec.template.metadata.annotations.contains_key(REVISION_ANNOTATION);
-    if is_from_here && old_count > 0 {
+    let is_own_rollout = workload.spec.template.metadata.annotations.contains_key(REVISION_ANNOTATION);
+    if is_own_rollout && old_count > 0 {
         let message = format!("the rollout is not complete: {old_count} of its pods have earlier settings");
         checker.add_finding(addon.name(), Status::Fail, message).current(STALLED).fix(STALLED_FIX);
     }

@@ -79,6 +79,8 @@ fn pull_images(node: &Request, plan: &NodePlan, steps: &mut StepReporter) -> cli
     Ok(failures.is_empty())
 }
 
+/// Restarts a component with its new files, after saving the previous ones in the journal. If it does not become ready,
+/// restarts it with the previous files. Returns false after a failure that it has reported.
 fn apply_component(
     node: &Request,
     plan: &NodePlan,
@@ -99,6 +101,8 @@ fn apply_component(
 
     journal.store(&node.root, Scope::Node)?;
 
+    // etcd and the API server can be ready, and still refuse writes. If a write succeeds before the restart, the
+    // component counts as ready only once another one succeeds after it.
     let carries_writes = node.is_live && [Component::Etcd, Component::ApiServer].contains(&component);
     let has_written = carries_writes && load::try_write(node).is_ok();
     let mut outcome = restart::with_files(node, component, &change.files, timeout);
@@ -118,7 +122,7 @@ fn apply_component(
                 steps.out.emit(record)?;
             }
 
-            // The new settings stay, since they may be a part of the cure.
+            // If writes failed before the change too, the new settings stay, since they may be a part of the cure.
             if carries_writes
                 && !has_written
                 && let Err(error) = load::await_write(node, timeout)

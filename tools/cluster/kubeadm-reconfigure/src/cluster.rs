@@ -24,6 +24,7 @@ const UPLOADED_SOURCES: [Source; 2] = [Source::ClusterConfig, Source::UploadedCo
 /// The changes to the cluster's objects.
 #[derive(Default)]
 pub(crate) struct ClusterPlan {
+    /// Whether the objects could be read from the API.
     is_readable: bool,
     needs_upload: bool,
     addons: Vec<AddonChange>,
@@ -65,6 +66,7 @@ fn lost_by_upload(node: &Request, desired: &DesiredSettings) -> cli::Result<Vec<
 impl ClusterPlan {
     pub(crate) fn make(node: &Request, node_plan: &NodePlan) -> cli::Result<Self> {
         let (mut checker, differences) = compare(node, &node_plan.desired)?;
+        // Each source that was compared has an entry, even if nothing differs in it.
         let mut plan = Self { is_readable: !differences.is_empty(), ..Self::default() };
         if Journal::load(&node.root, Scope::Cluster)?.is_some() {
             plan.changes.push(Journal::change_record(node, Scope::Cluster));
@@ -79,6 +81,7 @@ impl ClusterPlan {
         let due =
             |source: Source| differences[&source].iter().filter(|difference| plan::is_due(node, difference));
         let mut resolved: Vec<(Source, &Difference)> = Vec::new();
+        // The sources whose objects are written again whole, which drops the settings that were made by hand.
         let mut replaced = Vec::new();
         for addon in Addon::ALL {
             let image: Vec<_> =
@@ -148,9 +151,6 @@ impl ClusterPlan {
                     plan::refuse_loss(&mut checker, source, difference);
                 }
             }
-        }
-
-        if !node.is_forced {
             for difference in &lost {
                 plan::refuse_loss(&mut checker, Source::UploadedConfig, difference);
             }
@@ -189,7 +189,7 @@ impl ClusterPlan {
         }
 
         let client = local_client(&node.root)?;
-        // The baseline is still to be written even when all objects are changed.
+        // The journal stays until the baseline is written, so that a run which ends before that counts as unfinished.
         let mut journal = Journal::default();
         let mut is_complete = true;
         for change in &self.addons {

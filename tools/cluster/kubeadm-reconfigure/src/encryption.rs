@@ -11,6 +11,7 @@ use crate::request::{KeyRequest, Request, refuse};
 pub(crate) struct ManagedKeys {
     pub(crate) before: Keyring,
     pub(crate) after: Keyring,
+    /// Whether the present keys are in the file that Bareplane manages, rather than in one of the user's.
     is_in_own_file: bool,
 }
 
@@ -65,7 +66,8 @@ impl ManagedKeys {
         Ok(None)
     }
 
-    /// Returns settings with which kubeadm's configuration has the API server's flag if there are keys.
+    /// Returns a stand-in for `cluster.encryption`: `Some` if there will be keys, so that kubeadm's configuration has
+    /// the API server's flag for them.
     pub(crate) fn settings(&self) -> Option<Encryption> {
         if !self.after.has_keys() {
             return None;
@@ -122,7 +124,9 @@ pub(crate) fn check_user_file(
         (Ok(before), Err(_)) => !before.has_keys(),
         (Err(_), _) => read_file(&before)? == new_content,
     };
-    let finding = if new_content == Some(None) {
+    // The outer `Option` is the API server's flag, and the inner one the file that it names.
+    let is_file_missing = new_content == Some(None);
+    let finding = if is_file_missing {
         refuse(checker, "encryption", "the API server would not start: its encryption file is missing")
             .fix("copy the file to every control plane, or use cluster.encryption")
     } else if !keeps_keys && !node.is_forced {

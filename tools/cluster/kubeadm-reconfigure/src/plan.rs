@@ -1,4 +1,8 @@
 //! Decides which of a node's files change, and what remains to be reported.
+//!
+//! A view is a `NodeRoot` in which some files have another content than on the disk: that from before an unfinished
+//! change, or, in a staged view, that after this plan. The baseline is the record of the settings that the node was
+//! last configured with.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -90,6 +94,7 @@ impl NodePlan {
         view.with_files(self.components.values().flat_map(|change| change.files.clone()))
     }
 
+    /// Sets the findings that will remain after the change, and those of the `present` ones that it resolves.
     fn predict_findings(
         &mut self,
         node: &Request,
@@ -165,6 +170,7 @@ pub(crate) fn is_manual(difference: &Difference) -> bool {
     difference.is_manual && !names_managed_keys
 }
 
+/// Returns whether `apply` changes this setting. One that was made by hand changes only with `--force`.
 pub(crate) fn is_due(node: &Request, difference: &Difference) -> bool {
     if is_manual(difference) { node.is_forced } else { difference.is_certain }
 }
@@ -359,14 +365,14 @@ impl Planner<'_> {
             {
                 plan.has_new_images |= name.starts_with("image ");
                 // The documents may follow a directory that was mounted by hand.
-                if !(keeps_etcd_data
-                    && source == Source::Etcd
-                    && matches!(name, "--data-dir" | "volume etcd-data"))
-                {
+                let is_same_etcd_data =
+                    keeps_etcd_data && source == Source::Etcd && matches!(name, "--data-dir" | "volume etcd-data");
+                if !is_same_etcd_data {
                     self.check_setting(source, (name, before, after), refusals);
                     self.check_load(source, (name, before, after), refusals)?;
                 }
 
+                // The diff goes to the file that has the setting. A certificate's setting starts with its file's name.
                 let path = match (source.file(), name.strip_prefix("file ")) {
                     (_, Some(path)) => path.to_owned(),
                     (Some(path), None) => path,

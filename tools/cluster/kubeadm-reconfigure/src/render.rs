@@ -53,6 +53,8 @@ pub(crate) const CERTIFICATES: [ServingCertificate; 3] = [
 pub(crate) struct Renderer<'a> {
     node: &'a Request,
     desired: &'a DesiredSettings,
+    /// kubeadm's configuration. It starts with the `InitConfiguration`, the `ClusterConfiguration` and the
+    /// `KubeletConfiguration`, in this order.
     documents: Vec<Value>,
     dry_run: DryRun<'a>,
 }
@@ -62,12 +64,12 @@ impl<'a> Renderer<'a> {
         let mut documents = desired.documents().to_vec();
         documents[0]["nodeRegistration"]["name"] = node.name()?.into();
 
-        // A pending upgrade must not arrive this way.
+        // The files are rendered for the installed version. With the document's, they would upgrade the node.
         let versions = |is_live| view.versions(is_live).context("reading the node's versions");
         let mut installed =
             versions(false)?.into_iter().find(|installed| installed.component == "kube-apiserver");
 
-        // Starting the kubelet takes longer than all else here.
+        // The kubelet is run for its version only if no manifest has one, since that takes longer than all else here.
         if installed.is_none() {
             installed = versions(node.is_live)?.into_iter().next();
         }

@@ -23,6 +23,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(3);
 const MAX_STARTS: usize = 3;
 /// The kubelet's first delay before it starts a container again, and a little more.
 const SHORT_BACK_OFF: Duration = Duration::from_secs(12);
+const DEFAULT_KUBELET_HEALTH_PORT: u64 = 10248;
 const MAX_LOG_BYTES: u64 = 16 << 20;
 const MAX_REASON_CHARS: usize = 400;
 
@@ -133,6 +134,7 @@ pub(crate) fn end_back_off(node: &Request, timeout: Duration) -> cli::Result<()>
         leaders.iter().try_for_each(|pod| pods.wait_until_ready(*pod, deadline))
     };
     match wait() {
+        // A pod without a process is waiting for the kubelet. One that runs, but is not ready, has another problem.
         Err(PodError::NotReady(..)) if leaders.iter().any(|pod| pods.process(*pod).is_none()) => {}
         Ok(()) | Err(PodError::NotReady(..)) => return Ok(()),
         Err(error) => return Err(error).context("waiting for the controller manager and the scheduler"),
@@ -318,7 +320,7 @@ fn kubelet_probe_url(node: &Request) -> cli::Result<Option<String>> {
     if port == Some(0) {
         return Ok(None);
     }
-    Ok(Some(format!("http://{host}:{}/healthz", port.unwrap_or(10248))))
+    Ok(Some(format!("http://{host}:{}/healthz", port.unwrap_or(DEFAULT_KUBELET_HEALTH_PORT))))
 }
 
 #[cfg(test)]

@@ -119,11 +119,13 @@ pub(crate) fn find_due(
         };
 
         let leaf = &chain[0];
-        // kubeadm writes the key before the certificate.
-        let key = base_name.map(|base| node.read(&node.pki_path(&format!("{base}.key")))).transpose()?;
-        let has_other_key = key.is_some_and(|key| {
-            key.and_then(|key| pki::x509::public_key(&key).ok()).is_some_and(|key| key != leaf.public_key)
-        });
+        // kubeadm writes the key before the certificate, so an interrupted renewal leaves a key that does not match.
+        let key_pem = match base_name {
+            Some(base) => node.read(&node.pki_path(&format!("{base}.key")))?,
+            None => None,
+        };
+        let public_key = key_pem.and_then(|pem| pki::x509::public_key(&pem).ok());
+        let has_other_key = public_key.is_some_and(|key| key != leaf.public_key);
         if !has_other_key && !scope.includes(leaf.not_after, now) {
             continue;
         }
@@ -149,8 +151,8 @@ pub(crate) fn find_due(
     Ok(due)
 }
 
-/// Parses a certificate file, or the client certificate of a kubeconfig; `None` if it is damaged. A kubeconfig
-/// with other credentials has a file with an empty name.
+/// Parses a certificate file, or the client certificate of a kubeconfig; `None` if it is damaged. For a
+/// kubeconfig without a client certificate, the result is a `CertificateSource::File` with an empty path.
 pub(crate) fn parse_own_certificate(path: &str, content: &[u8]) -> Option<CertificateSource> {
     if path.rsplit('.').next() != Some("conf") {
         return pki::x509::parse_certificates(content).ok().map(CertificateSource::Embedded);

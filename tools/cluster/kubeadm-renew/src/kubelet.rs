@@ -68,6 +68,8 @@ impl KubeletPlan {
             plan.locked_out_as = Some(current.and_then(node_name).unwrap_or(&node.host.name).to_owned());
         }
 
+        // An embedded certificate gives way to the rotated file if this run writes that file, or if it exists already.
+        // In the latter case, a run for expired certificates leaves one alone that is still valid.
         plan.is_kubeconfig_due = embedded.is_some_and(|embedded| {
             plan.locked_out_as.is_some()
                 || (rotated.is_some() && (scope != Scope::Expired || embedded.not_after <= now))

@@ -264,6 +264,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 if plan.changes(&node).is_empty() || !plan.findings.is_empty() {
                     return out.emit_findings(&plan.findings);
                 }
+                // A renewal is urgent once a certificate expires within half of `--within`.
                 let half = Scope::Within(scope.within.map_or(Duration::ZERO, |time| *time / 2));
                 is_urgent = !Plan::build(&node, half, true, true, SystemTime::now())?.certificates.is_empty();
             }
@@ -278,16 +279,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
 
             let deadline = Instant::now() + **timeout;
-            apply::apply(
-                &node,
-                &options.kubeadm,
-                &plan,
-                credentials,
-                *take_turns || keeps_etcd,
-                deadline,
-                out,
-            )?;
-            turn.into_iter().for_each(Turn::finish);
+            let is_in_service = *take_turns || keeps_etcd;
+            apply::apply(&node, &options.kubeadm, &plan, credentials, is_in_service, deadline, out)?;
+            if let Some(turn) = turn {
+                turn.finish();
+            }
             Ok(Answer::Yes)
         }
         Command::NewCa(options) => {

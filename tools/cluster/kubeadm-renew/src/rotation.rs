@@ -118,10 +118,12 @@ impl<'a> Rotation<'a> {
         Ok(Self { node, keys, phase })
     }
 
+    /// Returns the content that the file of progress has after this phase.
     fn progress(&self, phase: Phase) -> Vec<u8> {
         format!("{} {}\n", files::sha256_hex(self.keys.ca.as_bytes()), phase as u8).into_bytes()
     }
 
+    /// Whether the node has recorded neither this phase nor a later one of this rotation.
     fn is_due(&self) -> cli::Result<bool> {
         let recorded = self.node.read(PROGRESS_FILE)?;
         let mut passed = Phase::value_variants().iter().filter(|phase| **phase >= self.phase);

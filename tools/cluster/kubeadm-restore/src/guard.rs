@@ -122,6 +122,7 @@ pub(crate) fn check(
     Ok(findings)
 }
 
+/// Checks that the backup is of this cluster: by its metadata, or for a plain snapshot by searching it for the CA.
 fn check_cluster(node: &Node, backup: &Backup) -> cli::Result<Option<Finding>> {
     let fail = |rule: Rule| rule.finding(&node.host.name, Status::Fail);
     let mut identity = kubeadm::backup::cluster_identity(&node.root).context("reading the cluster's CAs")?;
@@ -207,7 +208,7 @@ fn check_encryption(node: &Node, metadata: &Metadata) -> Option<Finding> {
         (None, Some(path))
             if path == ENCRYPTION_CONFIG
                 && cluster.encryption.is_none()
-                && !cluster.api_server.flags.contains_key(&ENCRYPTION_FLAG[2..]) =>
+                && !cluster.api_server.flags.contains_key(ENCRYPTION_FLAG.trim_start_matches('-')) =>
         {
             ENCRYPTED
         }

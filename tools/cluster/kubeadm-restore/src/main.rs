@@ -247,8 +247,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let (mut node, backup) = options.node.open()?;
             let restore = options.agree(&node, &backup)?;
 
-            // A killed run may have left one behind that holds the lock and waits for the other members. They
-            // start only when this host has confirmed the earlier phases.
+            // This check needs no lock. After a flow was killed, its earlier apply may still run here, holding the
+            // lock and waiting for the other members. They start only when this host has confirmed the earlier phases.
             if Run::resume(&node, &backup, &restore, &FormerManifests::default())?.has_passed(*until) {
                 return Ok(Answer::Yes);
             }

@@ -176,6 +176,7 @@ impl<'a> Run<'a> {
         out.emit_findings(guard::check(self.node, self.backup, self.restore, self.former)?)
     }
 
+    /// Stores that this host has reached a phase. The stored phase never goes back.
     fn reach(&mut self, phase: Phase) -> cli::Result<()> {
         let phase = self.phase.map_or(phase, |current| current.max(phase));
         self.phase = Some(phase);

@@ -50,7 +50,11 @@ impl Server {
 
     /// Returns the end of the log if the server has exited.
     fn failure(&mut self, name: &str) -> Option<String> {
-        self.0.try_wait().ok()??;
+        let has_exited = matches!(self.0.try_wait(), Ok(Some(_)));
+        if !has_exited {
+            return None;
+        }
+
         let log = fs::read_to_string(scratch(&format!("{name}.log"))).unwrap_or_default();
         Some(format!(
             "{name} has exited: {:.300}",
@@ -127,6 +131,7 @@ fn rehearse(
         &api_server_args(node, archive)?,
         "kube-apiserver",
     )?;
+    // An outer error is retried. The exit of a server is an inner error, so that it ends the wait at once.
     let count = poll(deadline.min(Instant::now() + READ_TIMEOUT), || {
         match etcd.failure("etcd").or_else(|| api.failure("kube-apiserver")) {
             Some(reason) => Ok(Err(reason)),

@@ -255,6 +255,7 @@ impl Upgrade<'_> {
         self.pass_on_changes(&output)?;
 
         let context = format!("switching the repository of {repository}");
+        // repo-setup exits with 1 for a finding, and with 2 for invalid input, such as a repository without its key.
         match output.exit {
             ProcessExit::Code(0) => Ok(()),
             ProcessExit::Code(2) if !self.args.repositories.has_key(repository) => {
@@ -358,6 +359,7 @@ impl Upgrade<'_> {
             let cluster = poll(self.restart_deadline(), || {
                 node.api()?.cluster().context("reading the cluster's versions")
             })?;
+            // The first control plane to be upgraded runs `upgrade apply`, and the others `upgrade node`.
             let is_begun = cluster.configured_version().as_ref() == Some(&node.target.kubernetes)
                 && cluster.api_servers.values().any(|version| *version == node.target.kubernetes);
             self.progress.is_first |= !is_begun;

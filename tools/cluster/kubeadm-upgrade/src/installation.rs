@@ -154,7 +154,11 @@ impl Installation {
         let running = pid.and_then(|pid| {
             let exe = self.root.path(&format!("/proc/{}/exe", pid.trim().parse::<u32>().ok()?));
             // The unit's main process may be a wrapper.
-            fs::read_link(&exe).ok()?.file_name()?.to_str()?.strip_prefix(name)?;
+            let program = fs::read_link(&exe).ok()?;
+            if !program.file_name()?.to_str()?.starts_with(name) {
+                return None;
+            }
+
             if self.programs.find(name).is_some_and(|path| is_same_file(&path, &exe)) {
                 installed.clone()
             } else {

@@ -142,7 +142,10 @@ pub(crate) struct Kubeadm<'a> {
 }
 
 impl Kubeadm<'_> {
-    /// Runs `kubeadm upgrade`. `cluster` is given on a control plane.
+    /// Runs `kubeadm upgrade`. `cluster` is given on a control plane. The inner error is a failure of kubeadm itself.
+    ///
+    /// Where it can, this first replaces all static pods in one restart. It then runs kubeadm's preflight checks and
+    /// renews the certificates before that, and has the final run of kubeadm skip the phases that are done.
     pub(crate) fn upgrade(
         &self,
         args: &UpgradeArgs,
@@ -166,6 +169,7 @@ impl Kubeadm<'_> {
             if let Some(manifests) = is_plain.then(|| self.manifests_for_one_restart(args, cluster)).flatten()
             {
                 let mut preflight = arguments(first, None, &words);
+                // The phase follows `upgrade apply` or `upgrade node`.
                 preflight.splice(2..2, ["phase", "preflight"].map(str::to_owned));
                 if let Err(failure) = self.run(&preflight, &variables)? {
                     return Ok(Err(failure));
@@ -283,6 +287,7 @@ impl Kubeadm<'_> {
                     cli::warn(format!("kubeadm failed, and is run again: {failure}"));
                     self.remove_copies()?;
                     stop.sleep(RETRY_DELAY);
+                    // Until the deadline, a failed preflight does not count as an attempt.
                     if !matches!(failure, RunError::Preflight(_)) || Instant::now() >= deadline {
                         attempt += 1;
                     }
@@ -382,6 +387,7 @@ impl Kubeadm<'_> {
         Ok(())
     }
 
+    /// Returns the directories with one of these prefixes that kubeadm has created during this upgrade.
     fn own_directories(&self, prefixes: &[&str]) -> Vec<PathBuf> {
         let names = self.node.list(TMP_DIR).into_iter().filter(|name| {
             prefixes.iter().any(|prefix| name.starts_with(prefix))

@@ -83,6 +83,7 @@ pub(crate) fn check_cluster(platform: &Platform, selected: &[String], cluster: &
         host.kubernetes.as_ref().map_or(Some(wanted.clone()), |version| version.parse().ok())
     };
     let mut findings = Vec::new();
+    // The versions of the API servers after the upgrade.
     let mut api_servers = cluster.api_servers.clone();
 
     for (node, version) in &mut api_servers {

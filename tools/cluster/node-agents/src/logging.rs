@@ -40,6 +40,8 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
 
     let has_ca = section.add_source(SHIPPER_CA, sources)?;
     let masks = Masks::new(&logging.masks)?;
+    // Returns the settings of a unit in which `command` reads the logs of `source`, and pipes them through `filters`
+    // into efk-ship. `filters` is empty, or a pipeline that ends with `| `.
     let shipper = |source: &str, command: &str, filters: &str, operands: &[&str]| {
         let (variables, ship) = ship_command(setting, has_ca, source);
         let state = format!("--state={SHIPPER_DIR}/{source}");
@@ -100,7 +102,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
         units.push("bareplane-logs-audit.service");
     }
 
-    // The limit hides systemd's own two lines about each run.
+    // `LogLevelMax` below hides systemd's own two lines about each run.
     let heartbeat = exec_start(
         &["/usr/bin/logger", "-t", "bareplane-heartbeat", "-p", "daemon.notice", &host.name],
         false,
@@ -146,6 +148,7 @@ fn ship_command(setting: &Setting, has_ca: bool, source: &str) -> (String, Strin
     ];
     let login_options = match setting.platform.shipper_login().map(|login| &login.user) {
         None => String::new(),
+        // A login without a user has a token.
         Some(None) => format!(" --token file:{SHIPPER_SECRET}"),
         Some(Some(user)) => {
             variables.push(format!("LOGIN={user}"));

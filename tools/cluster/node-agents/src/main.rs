@@ -251,6 +251,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Command::Undo(undo) => {
             let units: Vec<_> = systemd::units_of(&Kind::ALL).filter(|_| undo.root_args.is_live()).collect();
+            // The units whose files the undo changes must restart, so their files are compared before and after it.
             let before = systemd::read_files(&units);
             let answer = undo.run(TOOL, out)?;
             let changed = systemd::read_files(&units).into_iter().filter(|file| !before.contains(file));

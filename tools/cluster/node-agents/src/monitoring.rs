@@ -52,6 +52,7 @@ const MACHINE_LIMITS: &str = "version: 1\nlimits:\n- from: machine\n";
 pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let mut section = Section::new(&[&NOTIFY_FILES[..], &PATHS].concat());
     let Setting { platform, host, sources, root, .. } = setting;
+    // The section owns the BMCs' logins that are installed, so that those which the document has dropped are removed.
     let installed = root.join(AGENTS_DIR.trim_start_matches('/')).read_dir().into_iter().flatten().flatten();
     let installed = installed.map(|entry| format!("{AGENTS_DIR}/{}", entry.file_name().display()));
     for path in installed.filter(|path| path.starts_with(OWN_BMC_PREFIX)) {

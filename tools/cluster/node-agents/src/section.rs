@@ -89,7 +89,9 @@ impl Section {
 
     /// Adds a staged file under its own name, if the document has it. Returns whether it does.
     pub(crate) fn add_source(&mut self, path: &str, sources: &Sources) -> cli::Result<bool> {
-        Ok(sources.read(path)?.map(|content| self.add_secret(path, content)).is_some())
+        let Some(content) = sources.read(path)? else { return Ok(false) };
+        self.add_secret(path, content);
+        Ok(true)
     }
 
     /// Adds the document for a timer's command, without the sections whose free text may hold a secret.

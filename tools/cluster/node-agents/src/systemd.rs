@@ -127,31 +127,16 @@ impl Step {
     }
 }
 
+/// Returns what a unit needs: `Create` is a start, `Update` a restart, and `Delete` a stop.
 fn decide(unit: &Unit, state: &str, is_wanted: bool, is_stale: bool) -> Option<Action> {
     let is_stopped = ["inactive", "failed"].contains(&state);
     match (is_wanted, unit.is_packaged) {
         (true, _) if is_stopped => Some(Action::Create),
-        (true, _) => {
-            if is_stale || state != "active" {
-                Some(Action::Update)
-            } else {
-                None
-            }
-        }
-        (false, true) => {
-            if is_stale && !is_stopped {
-                Some(Action::Update)
-            } else {
-                None
-            }
-        }
-        (false, false) => {
-            if is_stopped {
-                None
-            } else {
-                Some(Action::Delete)
-            }
-        }
+        (true, _) if is_stale || state != "active" => Some(Action::Update),
+        // A packaged unit keeps running, but must drop the settings that it had from the removed files.
+        (false, true) if is_stale && !is_stopped => Some(Action::Update),
+        (false, false) if !is_stopped => Some(Action::Delete),
+        _ => None,
     }
 }
 

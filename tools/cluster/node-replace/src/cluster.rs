@@ -57,6 +57,7 @@ impl<'a> ClusterClient<'a> {
         let tls = Tls::from_files(options.ca.as_deref(), cert_and_key).context("reading certificates")?;
         let scheme = if options.ca.is_some() { "https" } else { "http" };
         let etcd_hosts = identify::etcd_hosts(platform);
+        // etcd is queried only if the host is one of its members.
         let etcd_urls = match etcd_hosts.iter().any(|member| member.name == host.name) {
             false => Vec::new(),
             true if options.endpoints.is_empty() => {

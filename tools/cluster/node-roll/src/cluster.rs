@@ -151,6 +151,7 @@ impl<'a> Cluster<'a> {
 
     /// Repeats `attempt` while it fails for a reason that a retry may resolve.
     pub(crate) fn retry<T>(&self, timeout: Duration, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+        // `wait_for` repeats after every error, so a permanent failure is wrapped in `Ok` to end the wait.
         self.wait_for(timeout, || match attempt() {
             Err(failure) if failure.kind == Kind::Unavailable => Err(failure),
             result => Ok(result),

@@ -222,7 +222,8 @@ impl Remote {
         Self { is_expected: Rc::new(is_expected), ..self }
     }
 
-    /// With the document on standard input, most commands need no file on the host, and their line can be repeated.
+    /// Makes the local document at `path` the command's input, where the command can read it there. Most commands then
+    /// need no file on the host, and their line can be repeated after the run.
     pub(crate) fn pass_document_on_stdin(&mut self, path: String) {
         match self.program {
             Program::NodeStep { is_standalone: false } => self.stdin = Some(path),

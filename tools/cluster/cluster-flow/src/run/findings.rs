@@ -128,9 +128,11 @@ impl Run {
 
         let has_any = |names: &[&str]| names.iter().any(|name| checks.contains(name));
         let has_no_login = has_any(&["unreachable", "host-key", "login"]);
+        let cannot_run_commands = has_no_login || has_any(&["root", "commands"]);
+        let may_be_transient = has_no_login || has_any(&["repository-unavailable", "download"]);
         let list = checks.iter().copied().collect::<Vec<_>>().join(", ");
-        if !self.is_plan() || has_no_login || has_any(&["root", "commands"]) {
-            let status = if has_no_login || has_any(&["repository-unavailable", "download"]) { 3 } else { 1 };
+        if !self.is_plan() || cannot_run_commands {
+            let status = if may_be_transient { 3 } else { 1 };
             return self.refuse(status, format!("refused before any change; see the findings: {list}"));
         }
 

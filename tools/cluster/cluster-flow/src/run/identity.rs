@@ -31,9 +31,12 @@ impl Run {
             let name = machine.short_name();
             let cluster = self.cluster();
 
-            // A clone keeps the name of its original, and a new machine may have a name that has been passed on.
+            // A machine that has the name of another entry is not always the wrong one. It may be a clone of that
+            // entry's machine, which then has the same name. Or it may be a new machine with a name that has been
+            // passed on, unless it has joined already, or that entry's machine has another entry's name too.
+            let is_clone = machines.get(name.as_str()).is_some_and(|original| original.short_name() == name);
             let is_swapped = has_name_of_other_entry(host.name())
-                && machines.get(name.as_str()).is_none_or(|namesake| namesake.short_name() != name)
+                && !is_clone
                 && (has_name_of_other_entry(&name) || host.has_joined());
 
             if let Some(finding) = self.check_address(host, machine) {

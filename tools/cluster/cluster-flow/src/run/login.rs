@@ -25,6 +25,7 @@ impl Run {
             reply.results()?.into_iter().map(|result| (result.host.clone(), result)).collect();
         if results.len() < hosts.len() {
             self.report.messages(&reply.messages);
+            // ssh-fan itself has failed. Status 0 or 1 would pass for a result, so these become 3.
             let status = if reply.status < 2 { 3 } else { reply.status };
             return self.stop_with(&Reply { status, ..reply });
         }
@@ -63,6 +64,7 @@ impl Run {
         let (hosts, by_name, reply) = self.read_states(&self.hosts())?;
         let mut wrong = self.find_wrong_machines(&hosts);
         let hosts = hosts.without(&hosts.named(wrong.iter().map(HostFinding::host)));
+        // A wrong machine is only a warning if the run neither changes nor needs its host.
         let unused = self.inventory.filter(|host| !host.takes_part());
         for finding in wrong.extract_if(.., |finding| unused.names().any(|name| name == finding.host())) {
             self.warn(
@@ -76,6 +78,7 @@ impl Run {
         self.refuse_machines(&wrong)?;
         let mut states: BTreeMap<_, _> = hosts.iter().map(|host| (host.name(), host.state.clone())).collect();
         for host in self.inventory.iter_mut() {
+            // A login without root's rights counts as a failed one.
             host.state = states.remove(host.name()).flatten().filter(|state| state.uid == 0);
         }
 
@@ -226,6 +229,7 @@ pub(crate) fn login_command(host: &Host, options: &Options) -> String {
     format!("ssh {}", words.collect::<Vec<_>>().join(" "))
 }
 
+/// Whether the host gave no answer: the command has no status, or 255, with which ssh reports its own failures.
 fn is_down(result: &HostResult) -> bool {
     !matches!(result.error, None | Some(SshError::HostKey | SshError::Auth))
         && matches!(result.rc, None | Some(255))

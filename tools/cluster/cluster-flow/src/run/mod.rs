@@ -1,6 +1,9 @@
 //! One run of a flow, from reading the document to removing its files.
 //!
 //! [`Run`] holds the state, and each submodule adds the methods of one subject.
+//!
+//! The exit statuses of a run, and of the commands that it runs, mean: 0 success; 1 a refusal, a finding or a pending
+//! change; 2 invalid input; 3 something is unavailable, so that another try may succeed.
 
 mod directory;
 mod fan_out;
@@ -65,6 +68,7 @@ pub(crate) struct Run {
     pub(crate) roll_options: Vec<String>,
     /// The checks of cluster-verify that the user skips.
     pub(crate) skipped_checks: Vec<String>,
+    /// The check of the traffic, while it runs beside the parts of a run that expects no change.
     pub(crate) early_traffic_check: Option<RemoteCall>,
     /// A command that runs at the end, even after a failure or a signal.
     pub(crate) on_exit: Option<(Hosts, Remote)>,

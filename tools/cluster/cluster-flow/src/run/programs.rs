@@ -48,6 +48,7 @@ struct NodeStep {
 }
 
 impl Programs {
+    /// Returns the hosts that lack any of these commands, and the commands that any of these hosts lacks.
     fn lacking(
         &self,
         hosts: &Hosts,

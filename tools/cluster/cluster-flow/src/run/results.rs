@@ -9,8 +9,9 @@ use crate::reply::{HostResult, Outline, Reply};
 use crate::text::abridge;
 
 impl Run {
-    /// Returns the hosts' records with the results of those that failed without one, and the status with which the
-    /// run must end; 0 if it continues.
+    /// Returns the hosts' records, and the status with which the run must end; 0 if it continues. The records include
+    /// ssh-fan's result for each host whose failure they do not explain. Workers that have failed are left out of the
+    /// rest of the run.
     pub(super) fn evaluate_results(&mut self, negative: Negative, hosts: &Hosts, reply: &Reply) -> Reply {
         let mut silent = hosts.name_set();
         let mut text = String::new();
@@ -67,7 +68,8 @@ impl Run {
         }
     }
 
-    /// After the logins, the failure of a host that is only a worker ends the run for that host alone.
+    /// Returns the status with which these failures end the run. After the logins, failures of hosts that the run can
+    /// do without only leave these out, and give 0. Invalid input, status 2, always ends the run.
     fn evaluate_failures(&mut self, failed: &[HostResult]) -> u8 {
         let status = |result: &HostResult| match result.rc {
             Some(1) => 1,

@@ -128,13 +128,14 @@ impl Run {
         let reply = self.local_silently(&line, None)?;
         let record = reply.records("roll")?.pop();
 
-        let status = if reply.status == 1 { record } else { None };
-        if reply.status != 0 && status.is_none() {
+        // node-roll exits with 1 if a roll is unfinished, and with 0 if none is.
+        let unfinished = if reply.status == 1 { record } else { None };
+        if reply.status != 0 && unfinished.is_none() {
             self.report.messages(&reply.messages);
             let why = "not checked whether a roll is unfinished, with a node out of service";
             self.report_unchecked(&self.cluster(), "roll", why, "see `node-roll status`");
         }
-        Ok(status)
+        Ok(unfinished)
     }
 
     /// Forbids an apply if the cluster could not do without each of these hosts. A plan is still shown.

@@ -87,7 +87,9 @@ impl Round {
 
         Some(match (silent, limited) {
             (None, None) => {
-                rule.pass_if(node, true).with_current(format!("reaches {}", names(Outcome::Passed)?))
+                // If none has passed either, the node has no target of this kind.
+                let reached = names(Outcome::Passed)?;
+                rule.pass_if(node, true).with_current(format!("reaches {reached}"))
             }
             (None, Some(limited)) => Finding { fix: Some(MTU_FIX.into()), ..failure.with_current(limited) },
             (Some(silent), None) => failure.with_current(silent),

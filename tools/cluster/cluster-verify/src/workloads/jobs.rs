@@ -42,7 +42,7 @@ pub(super) struct Runs {
     active: Vec<serde::de::IgnoredAny>,
 }
 
-/// Returns the job's cron job, if it has one.
+/// Returns the target of a job's findings: its cron job if it has one, or else the job itself.
 fn job_target(job: &Job) -> String {
     let schedule = job.metadata.controller().filter(|owner| owner.kind == "CronJob");
     schedule.map_or_else(
@@ -72,6 +72,7 @@ fn longest_pause(schedule: &str) -> Duration {
         .map(|field| if field == "?" { "*" } else { field })
         .collect();
 
+    // The fields are the minute, the hour, the day of the month, the month and the day of the week.
     Duration::from_mins(match fields[..] {
         ["*", "*", "*", "*", "*"] => 1,
         [minute, "*", "*", "*", "*"] => step(minute, 60).min(60),
@@ -80,6 +81,7 @@ fn longest_pause(schedule: &str) -> Duration {
         [_, hour, "*", "*", "*"] => step(hour, 24).min(24) * 60 + 60,
         ["@daily" | "@midnight"] => 25 * 60,
         [_, _, "*", "*", _] | ["@weekly"] => 7 * 1440 + 60,
+        // Not every month has a 31st, and only every fourth year has a 29 February.
         [_, _, _, "*", _] | ["@monthly"] => 62 * 1440,
         _ => 4 * 366 * 1440,
     })
@@ -130,10 +132,10 @@ fn check_schedule(CronJob { metadata, spec, status }: &CronJob, clock: Clock) ->
     let age = |time: &Option<String>| {
         clock.age(time.as_ref().or(metadata.creation_timestamp.as_ref())).unwrap_or_default()
     };
-    let scheduled = age(&status.last_schedule_time);
-    let succeeded = age(&status.last_successful_time);
+    let since_scheduled = age(&status.last_schedule_time);
+    let since_success = age(&status.last_successful_time);
     let target = metadata.target("cronjob");
-    let patience = 2 * longest_pause(&spec.schedule) + GRACE;
+    let max_delay = 2 * longest_pause(&spec.schedule) + GRACE;
 
     // Times in RFC 3339 and UTC sort as text.
     match (&status.last_schedule_time, status.active.is_empty()) {
@@ -142,12 +144,12 @@ fn check_schedule(CronJob { metadata, spec, status }: &CronJob, clock: Clock) ->
             &format!("{}/{}", metadata.namespace, metadata.name),
             format!("its run of {time} did not succeed"),
         )),
-        (_, true) if scheduled > patience => Some(warning(
+        (_, true) if since_scheduled > max_delay => Some(warning(
             CRON_JOB_OVERDUE.check,
             &target,
             "it has not been started, although its schedule was due",
         )),
-        (_, false) if spec.concurrency_policy != "Forbid" && succeeded > scheduled + patience => Some(
+        (_, false) if spec.concurrency_policy != "Forbid" && since_success > since_scheduled + max_delay => Some(
             warning(CRON_JOB_OVERDUE.check, &target, "it is started again and again, but no run succeeds"),
         ),
         _ => None,
@@ -167,6 +169,7 @@ pub(super) fn check(
     jobs.sort_by_key(|job| &job.status.start_time);
 
     let mut findings = Vec::new();
+    // The jobs are in the order of their starts, so a later run replaces a target's entry: with `None` if it succeeded.
     let mut last_failures = BTreeMap::new();
     for job in jobs {
         let pods = owners.remove(&job.metadata.target("job")).unwrap_or_default();

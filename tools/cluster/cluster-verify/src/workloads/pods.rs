@@ -224,8 +224,9 @@ impl PodIndex {
         let is_ready = readiness.is_some_and(|ready| ready.status == "True")
             && !is_deleted
             && !self.dead_nodes.contains_key(&spec.node_name);
+        // The time since the pod was deleted, since its node went down, or else since its readiness last changed.
         let changed_for = match &metadata.deletion_timestamp {
-            // That is the end of its grace period.
+            // The timestamp is the end of the grace period, which began with the deletion.
             Some(deadline) => {
                 Clock(self.clock.0 + Duration::from_secs(metadata.deletion_grace_period_seconds))
                     .age(deadline)
@@ -256,6 +257,7 @@ impl PodIndex {
         pods.worst = pods.worst.take().into_iter().chain(trouble).min_by_key(rank);
     }
 
+    /// Returns the most telling problem of a pod. `changed_for` is the time for which it has been in its present state.
     fn trouble(
         &self,
         pod: &Pod,
@@ -313,10 +315,8 @@ impl PodIndex {
             containers.filter_map(|container| Some((container.state.waiting.as_ref()?, &container.image)));
         let cannot_start =
             |cause: &Condition| format!("cannot start: {}: {:.300}", cause.reason, cause.message);
-        let other = match (
-            waiting.clone().find(|(cause, _)| !STARTING.contains(&&*cause.reason)),
-            unmet("PodScheduled"),
-        ) {
+        let blocked = waiting.clone().find(|(cause, _)| !STARTING.contains(&&*cause.reason));
+        let other = match (blocked, unmet("PodScheduled")) {
             (Some((cause, image)), _) => unready(
                 Symptom::Blocked,
                 &cannot_start(cause),
@@ -327,8 +327,9 @@ impl PodIndex {
                 }),
             ),
             (_, Some(cause)) if cause.reason == "SchedulingGated" => None,
-            // It replaces a pod of that node, and the others have no room for it.
             (_, Some(cause)) => {
+                // If a node went down shortly before this pod was created, the pod probably replaces one of that
+                // node's, and the other nodes have no room for it.
                 let node =
                     self.dead_nodes.iter().find(|(_, dead_for)| (age..age + 3 * GRACE).contains(*dead_for));
                 unready(
@@ -338,17 +339,13 @@ impl PodIndex {
                 )
             }
             _ if status.phase == "Pending" => unready(Symptom::NotReady, "has not started", None),
-            _ => {
-                if is_batch {
-                    None
-                } else {
-                    unmet("Ready").and_then(|_| unready(Symptom::NotReady, "is not ready", None))
-                }
-            }
+            _ if !is_batch && unmet("Ready").is_some() => unready(Symptom::NotReady, "is not ready", None),
+            _ => None,
         };
         restart.into_iter().chain(other).min_by_key(|trouble| trouble.symptom)
     }
 
+    /// Returns the problem of a container that crashes, or has lately done so.
     /// Between two restarts, a container is shown as waiting, as ended, or as running.
     fn restart(&self, pod: &Pod, container: &Container, target: &str, age: Duration) -> Option<Trouble> {
         let Container { name, restart_count, state, last_state, .. } = container;
@@ -363,14 +360,17 @@ impl PodIndex {
         let is_static = pod.metadata.controller().is_some_and(|owner| owner.kind == "Node");
         let may_repeat =
             *restart_count >= 3 && (!is_static || last_end.is_some_and(|end| end.reason == "OOMKilled"));
-        let symptom = match times.map(|(started, ended)| (started.saturating_sub(ended), ended)) {
+        let last_run =
+            times.map(|(since_start, since_end)| (since_start.saturating_sub(since_end), since_end));
+        let symptom = match last_run {
             _ if is_down => Symptom::Crashing,
-            Some((run, ended))
-                if may_repeat && RUNS_BETWEEN_KILLS.contains(&run) && ended < run + GRACE / 2 =>
+            // The present run has not yet lasted much longer than the last one, so it may end in the same way.
+            Some((run_time, since_end))
+                if may_repeat && RUNS_BETWEEN_KILLS.contains(&run_time) && since_end < run_time + GRACE / 2 =>
             {
                 Symptom::Killed
             }
-            Some((_, ended)) if ended < GRACE => Symptom::Restarted,
+            Some((_, since_end)) if since_end < GRACE => Symptom::Restarted,
             _ => return None,
         };
 

@@ -60,6 +60,7 @@ fn with_severity(finding: Finding, is_lasting: bool, is_outage: bool) -> Finding
 
 /// Returns the time for which none of these pods may serve. The first start of a workload may pull a large image.
 fn outage_grace(pods: &Pods, age: Duration, down_for: Duration) -> Duration {
+    // A new workload has been down since about its creation.
     let is_new = age < GRACE && down_for + Duration::from_secs(30) > age;
     let is_only_slow = pods.worst.as_ref().is_none_or(|worst| worst.symptom == Symptom::NotReady);
     if is_new && is_only_slow { GRACE } else { OUTAGE_GRACE }
@@ -137,6 +138,7 @@ pub(super) fn check(
     let is_updated_by_hand = spec.paused
         || spec.update_strategy.r#type == "OnDelete"
         || spec.update_strategy.rolling_update.partition > 0;
+    // The controller's own finding, and whether its problem has lasted long enough for an alarm.
     let own = match () {
         () if progress == "ProgressDeadlineExceeded" && !spec.paused => {
             Some((failure(alarm.check, &target, format!("its rollout is stuck; {}", counts())), true))
@@ -151,13 +153,12 @@ pub(super) fn check(
         }
         () if available < desired || is_rolling => {
             let is_refused = refusal.and_then(|refusal| clock.age(&refusal.changed_at)) >= Some(GRACE);
-            Some((
-                warn(counts()),
-                is_refused
-                    || pods
-                        .unready_for
-                        .map_or(is_stalled && !is_rolling && refusal.is_none(), |time| time >= GRACE),
-            ))
+            let has_lasted = match pods.unready_for {
+                Some(time) => time >= GRACE,
+                // No pod is unready, so some are missing, or a rollout is between two pods.
+                None => is_stalled && !is_rolling && refusal.is_none(),
+            };
+            Some((warn(counts()), is_refused || has_lasted))
         }
         () if metadata.generation != status.observed_generation => {
             Some((warn("its controller has not acted on the last change".to_owned()), is_stalled))
@@ -177,13 +178,9 @@ pub(super) fn check(
     let reference = pods.worst.as_ref().and_then(|worst| worst.finding.reference.clone());
     let of_pod = pods.worst.as_ref().map(|worst| {
         let impact = if is_outage { "it is down: " } else { "" };
-        Finding {
-            why: format!(
-                "{impact}{}",
-                worst.finding.why.trim_start_matches(if is_outage { "it is in a " } else { "" })
-            ),
-            ..worst.finding.clone()
-        }
+        // In an outage, "it is in a crash loop" becomes "it is down: crash loop".
+        let cause = worst.finding.why.trim_start_matches(if is_outage { "it is in a " } else { "" });
+        Finding { why: format!("{impact}{cause}"), ..worst.finding.clone() }
     });
     let findings = of_pod.into_iter().chain(own.map(|(finding, _)| Finding { reference, ..finding }));
     findings.map(|finding| with_severity(finding, is_lasting, is_outage)).collect()

@@ -58,10 +58,12 @@ fn dump(family: i32, mut on_message: impl FnMut(&[u8])) -> io::Result<()> {
     )?;
 
     let byte = |value: i32| u8::try_from(value).unwrap_or_default();
+    // `nlmsghdr`: the length, the type and the flags.
     let mut request = u32::from(REQUEST_BYTES).to_ne_bytes().to_vec();
     request.extend(SOCK_DIAG_BY_FAMILY.to_ne_bytes());
     request.extend(u16::try_from(NLM_F_REQUEST | NLM_F_DUMP).unwrap_or_default().to_ne_bytes());
     request.resize(HEADER_BYTES, 0);
+    // `inet_diag_req_v2`: the family, the protocol, the mask of wanted attributes, padding, and the mask of states.
     request.extend([byte(family), byte(IPPROTO_TCP), 1 << (INET_DIAG_INFO - 1), 0]);
     request.extend((1_u32 << TCP_ESTABLISHED).to_ne_bytes());
     request.resize(REQUEST_BYTES.into(), 0);
@@ -70,6 +72,7 @@ fn dump(family: i32, mut on_message: impl FnMut(&[u8])) -> io::Result<()> {
     let mut buffer = vec![0; 64 << 10];
     loop {
         let length = recv(netlink.as_raw_fd(), &mut buffer, MsgFlags::empty())?;
+        // A datagram has several messages. Each starts with its length in four bytes, and its type in two.
         let mut rest = &buffer[..length];
         while let Some(length) = field(rest, 0).map(u32::from_ne_bytes).and_then(|n| usize::try_from(n).ok())
         {
@@ -97,6 +100,7 @@ fn parse(message: &[u8], is_ipv4: bool) -> Option<(IpAddr, Connection)> {
         }
     };
 
+    // Each attribute starts with its length and its type, two bytes each. This skips to the one with `tcp_info`.
     let mut attributes = message.get(MESSAGE_BYTES..)?;
     while u16::from_ne_bytes(field(attributes, 2)?) != INET_DIAG_INFO {
         let length = usize::from(u16::from_ne_bytes(field(attributes, 0)?));

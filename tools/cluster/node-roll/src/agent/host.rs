@@ -51,6 +51,8 @@ fn search_path() -> String {
     format!("{}:/usr/sbin:/sbin", env::var("PATH").unwrap_or_else(|_| "/usr/bin:/bin".to_owned()))
 }
 
+/// Runs a command. Its status is as in a shell: 128 plus the signal, 127 if the program is missing, and 126 if it
+/// cannot start. It has none after the time limit.
 pub(super) fn run(args: &[String], stdin: String, commands_dir: &str, timeout: Duration) -> Outcome {
     let mut command = Command::new(args.first().map_or("", String::as_str));
     command.args(args.iter().skip(1)).env("PATH", format!("{commands_dir}:{}", search_path()));

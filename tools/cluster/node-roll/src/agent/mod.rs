@@ -2,6 +2,9 @@
 //!
 //! It holds the roll's lock while it gets heartbeats. When they stop, it releases that lock at once, but finishes
 //! the current request. A second lock makes the next agent wait for such a request.
+//!
+//! The agent first prints the version of the protocol. Then each line of its input is a request in JSON, which gets
+//! one reply. An empty line is a heartbeat.
 
 mod balancer;
 mod connections;
@@ -176,8 +179,13 @@ impl Agent {
         Ok(store.load(FORMAT_VERSION).context("reading the journal")?)
     }
 
+    /// Returns the journal, and the name of another run that holds the roll's lock. With `holder`, first takes the
+    /// lock under that name.
     fn read_journal(&self, holder: Option<&str>) -> Result<Stored> {
-        holder.map(|holder| self.lock_roll(holder)).transpose()?;
+        if let Some(holder) = holder {
+            self.lock_roll(holder)?;
+        }
+
         let is_own =
             matches!(*self.roll_lock.lock().unwrap_or_else(PoisonError::into_inner), RollLock::Held(_));
         let is_locked = !is_own && self.acquire(ROLL_LOCK, RELEASE_TIME)?.is_none();

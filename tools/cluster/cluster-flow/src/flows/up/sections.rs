@@ -87,8 +87,9 @@ pub(super) fn run_on_server(run: &mut Run, server: &str, command: &[impl AsRef<s
 
     run.findings.is_unresolved |= reply.status != 0;
     match reply.status {
+        // Success, or pending changes and findings, which were printed above.
         0 | 1 => {}
-        // An add-on of this run may bring the server.
+        // The server is unavailable. An add-on of this run may still install it.
         3 if run.is_plan() => {
             let why = "the server is unavailable, so this plan lacks its changes";
             run.report_unchecked(server, "server", why, "check its address in the document");

@@ -17,6 +17,7 @@ pub(super) fn try_plan(run: &mut Run, server: &str, plan: &[&str]) -> Outcome {
     }
 
     let reply = run.local_silently(&[plan, &["--platform", &run.work.snapshot()]].concat(), None)?;
+    // Status 1 only means that changes are pending.
     if reply.status > 1 {
         let reason = reply.messages.lines().find(|line| !line.starts_with("hint")).unwrap_or_default();
         run.report.message(format!(

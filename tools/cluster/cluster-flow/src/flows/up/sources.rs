@@ -47,7 +47,8 @@ pub(super) struct Source {
     name: &'static str,
     file_name: &'static str,
     state: State,
-    /// Whether only the hosts have shown the need. Such a key is for new nodes: the others keep their repositories.
+    /// Whether the document does not ask for the file, but a check of the hosts has shown that it is needed. Such a key
+    /// goes only to new nodes: the others keep their repositories.
     is_on_demand: bool,
 }
 
@@ -183,6 +184,7 @@ impl Sources {
 
         let (status, downloads) = cluster_download(run, &names.join(","), &options)?;
         match status {
+            // After status 3 some files are missing, which the loop below deals with.
             0 | 3 => {}
             1 => return run.refuse(1, "refused before any change: a download is not the expected one"),
             _ => return Err(Stop::Status(status)),
@@ -193,7 +195,7 @@ impl Sources {
             if let Some(download) = downloads.iter().find(|download| download.name == source.name) {
                 source.stage(run, &download.path);
             } else if !source.is_on_demand {
-                // For the others, the findings that have shown the need remain.
+                // A file that is needed on demand gets no such finding: the check that showed the need has one.
                 let why = format!("{} cannot be downloaded", source.name);
                 let fix =
                     "run cluster-download(1) where there is internet, and copy its files beside the document";
@@ -267,6 +269,7 @@ pub(super) fn check_and_complete(run: &mut Run, up: &mut Up) -> Outcome {
     up.sources.calico.request_if(needs_manifest);
     let repositories = up.sources.keys(Nodes::New).0;
     up.sources.download(run)?;
+    // A key that was just downloaded adds a repository, which may have the packages that were missing.
     if up.sources.keys(Nodes::New).0 != repositories {
         of_new_nodes = check_packages(run, up, &hosts.new_nodes(), Some(Nodes::New))?;
     }

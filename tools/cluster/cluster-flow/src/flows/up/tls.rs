@@ -73,7 +73,8 @@ impl Identity {
             .any(|name| name.eq_ignore_ascii_case(host) || name.eq_ignore_ascii_case(&wildcard))
     }
 
-    /// Makes it Traefik's default, and redirects HTTP. A file is there when the pod starts, unlike a `TLSStore`.
+    /// Makes this Traefik's default certificate, and redirects HTTP to HTTPS. The certificate is mounted as a file,
+    /// which Traefik has from the start of its pod, unlike a `TLSStore`.
     pub(super) fn add_to_traefik(&self, values: &mut Value) -> cli::Result<()> {
         let files =
             json!({"certFile": format!("{MOUNT_PATH}/tls.crt"), "keyFile": format!("{MOUNT_PATH}/tls.key")});

@@ -127,7 +127,7 @@ fn save_for_operator(run: &Run, secrets: &Secrets) -> cli::Result<()> {
     Ok(())
 }
 
-/// Returns the time of each host's dump, if it has one.
+/// Returns the time of this host's dump, if it has one.
 fn dump_time(run: &mut Run, host: &Hosts) -> Outcome<Option<u64>> {
     let time = run.output(host, &Remote::host_script("modified").arg(DUMP_PATH))?;
     Ok(time.trim().parse().ok())

@@ -137,7 +137,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
         return Ok(());
     }
 
-    // The newest backup of a claim could be in such a repository.
+    // The newest backup of a claim could be in a repository that cannot be read.
     for finding in unread {
         run.add_danger(&format!("repositories.{}", finding.target), finding);
     }
@@ -155,6 +155,7 @@ pub(super) fn run(run: &mut Run, args: Args) -> Outcome {
     apply(run, &seed, &keys, &plan)
 }
 
+/// Holds the claims, which stops their pods, fills each from its backup, and releases them, which starts the pods.
 /// All claims are held before any is filled, and released together, since a pod may have several of them.
 fn apply(run: &mut Run, seed: &Hosts, keys: &Keys, plan: &Plan) -> Outcome {
     run.note_start(plan.claims().iter().map(|claim| format!("restore the claim {claim}")).collect())?;

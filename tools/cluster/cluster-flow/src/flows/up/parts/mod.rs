@@ -135,6 +135,7 @@ impl Selection {
         self.has_name(part.title())
     }
 
+    /// Whether the part of this name is selected. A part without a name always is.
     pub(super) fn has_name(&self, name: &str) -> bool {
         name.is_empty() || self.0.contains(&name)
     }
@@ -167,6 +168,7 @@ impl Selection {
             && let Some(balancers) = balancers
             && !run.hosts().joined().is_empty()
         {
+            // This moves the balancers before the runtime.
             parts[runtime..=balancers].rotate_right(1);
         }
         parts

@@ -147,6 +147,7 @@ fn converge(run: &mut Run, hosts: &Hosts, secrets: Secrets, verb: Verb) -> Outco
     }
 
     // The actions come before the agents, since Zabbix runs one only for a problem that opens after it.
+    // Status 1 means pending changes or findings; a higher one, that the hosts could not be compared.
     if synced.status <= 1 {
         notify(run, verb.as_str())?;
     }

@@ -94,9 +94,10 @@ pub(super) fn converge_manifest(run: &mut Run, up: &Up, verb: Verb) -> Outcome {
 }
 
 fn converge_dns(run: &mut Run, up: &Up, verb: Verb) -> Outcome {
-    let is_changed = |key: &str| key == "network.dns" || key.starts_with("network.dns.");
-    let was_removed = up.applied.changes.iter().any(|change| is_changed(&change.key));
-    if run.platform().network.dns.is_none() && !was_removed {
+    let is_dns_key = |key: &str| key == "network.dns" || key.starts_with("network.dns.");
+    let has_changed = up.applied.changes.iter().any(|change| is_dns_key(&change.key));
+    // The step also runs once after the setting has left the document.
+    if run.platform().network.dns.is_none() && !has_changed {
         return Ok(());
     }
 

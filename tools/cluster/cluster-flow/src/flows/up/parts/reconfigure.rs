@@ -106,6 +106,7 @@ impl Part<Up> for Reconfigure {
         }
 
         plan.nodes = hosts.named(plan.nodes.names().chain(up.resumed.names()));
+        // A change of the kubelets' certificates may need a roll of its own before that of the other settings.
         kubelet_certificates::prepare(run, &plan.changes, |run| plan.roll(run, up, hosts, &[], &[]))?;
         plan.roll(run, up, hosts, &[], &[])?;
         if plan.has_new_keys {
@@ -209,11 +210,13 @@ impl SettingsPlan {
     /// Each round follows from the keys in effect on all control planes, so the next run continues where this one ends.
     fn rotate_keys(&self, run: &mut Run, up: &Up, hosts: &Hosts) -> Outcome {
         let next = run.work.path("next.keys");
+        // One more pass than there are rounds, to see that the last round has reached all control planes.
         for _ in 0..=KEY_ROUNDS {
             let current = fetch_keys(run)?;
             let mut next_keys = words(&[TOOL, "next-keys", "--out", &next, &run.work.snapshot()]);
             next_keys.extend(current);
             let reply = run.local(&next_keys)?;
+            // With status 0 no round is left. Otherwise the file `next` has the keys of this round.
             if reply.status == 0 {
                 return Ok(());
             }

@@ -44,7 +44,7 @@ impl Part<Up> for Upgrade {
             Vec::new()
         };
 
-        // A refusal for a version says more than one of the guard.
+        // If a version is refused already, the findings of node-roll's guard would only distract from that.
         let has_refused_version = up.differences(run).any(|finding| finding.check == "kubernetes-version");
         if !nodes.is_empty() && !has_refused_version {
             run.guard_roll(&up.upgrading, ROLL, &["--drain"])?;
@@ -93,6 +93,7 @@ impl Part<Up> for Upgrade {
 }
 
 impl UpgradePlan {
+    /// Whether the upgrade replaces a static pod or Calico, and so changes the data in etcd.
     fn changes_etcd(&self) -> bool {
         let mut paths = self.nodes.iter().filter_map(|change| change.path.as_deref());
         paths.any(|path| path.starts_with(MANIFEST_DIR)) || !self.calico.is_empty()
@@ -118,7 +119,8 @@ fn apply_until(up: &Up, stage: &str) -> Remote {
     command(up, Verb::Apply, ["--stop-after".into(), stage.into(), Arg::NoTimeout])
 }
 
-/// An interrupted run with `--select` may have reached the last stage. Its roll would keep that of the control planes out.
+/// Ends an unfinished roll of the stage `node`, which an interrupted run with `--select` may have left. It would block
+/// the roll of the control planes. The nodes that it has taken out of service are upgraded; with none, it is aborted.
 fn end_roll_of_nodes(run: &mut Run, up: &Up) -> Outcome {
     let name = format!("{ROLL}/node");
     let Some(comparison) = &up.comparison else { return Ok(()) };

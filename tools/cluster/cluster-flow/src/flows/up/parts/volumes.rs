@@ -14,7 +14,7 @@ use crate::run::Run;
 const SECTION: &str = "volumes";
 /// The start of the name of each file with a node's own secret key.
 const SECRET_PREFIX: &str = "agents/volumes-secret-of-";
-/// Prints each of its arguments that is no directory, or one that has at most what mkfs puts there.
+/// Prints each of its arguments that is missing, or is a directory with nothing but `lost+found`.
 const PRINT_EMPTY: &str = r#"for path; do [ -b "$path" ] || [ -n "$(ls -A "$path" 2>/dev/null | grep -vx lost+found)" ] || echo "$path"; done"#;
 
 pub(in crate::flows::up) struct Volumes;
