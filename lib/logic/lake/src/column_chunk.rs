@@ -6,27 +6,50 @@
 
 use std::hash::{Hash, Hasher};
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt};
 use parquet::basic::{Compression, Encoding, ZstdLevel};
-use parquet::column::page::{CompressedPage, Page, PageWriter};
+use parquet::column::page::{CompressedPage, Page, PageWriteSpec, PageWriter};
 use parquet::column::writer::ColumnCloseResult;
 use parquet::data_type::ByteArray;
 use parquet::errors::Result;
-use parquet::file::metadata::ColumnChunkMetaData;
+use parquet::file::metadata::{ColumnChunkMetaData, ColumnIndexBuilder, OffsetIndexBuilder};
+use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::statistics::{Statistics, ValueStatistics};
 use parquet::file::writer::{SerializedPageWriter, TrackedWrite};
 use parquet::schema::types::ColumnDescPtr;
 
 pub(crate) const ZSTD_LEVEL: i32 = 1;
+/// The number of rows in a page of a key column, all of which are decoded to find one of them.
+pub(crate) const KEY_PAGE_ROWS: usize = 2048;
 /// The limits that the `parquet` crate has by default.
 const MAX_PAGE_BYTES: usize = 1 << 20;
-const MAX_PAGE_ROWS: usize = 20_000;
 const MAX_BOUND_BYTES: usize = 64;
 
 /// The compressed pages of a column chunk, and their description.
 pub(crate) type EncodedChunk = (Bytes, ColumnCloseResult);
+
+/// A column, and what the properties of its file demand of its chunks.
+pub(crate) struct ChunkFormat {
+    column: ColumnDescPtr,
+    max_page_rows: usize,
+    has_offset_index: bool,
+    /// Whether the bounds of each page are stored, which only [`encode_plain`] does.
+    pub(crate) has_column_index: bool,
+}
+
+impl ChunkFormat {
+    pub(crate) fn new(column: &ColumnDescPtr, properties: &WriterProperties) -> Self {
+        Self {
+            column: Arc::clone(column),
+            max_page_rows: properties.column_data_page_row_count_limit(column.path()),
+            has_offset_index: !properties.offset_index_disabled(),
+            has_column_index: properties.statistics_enabled(column.path()) == EnabledStatistics::Page,
+        }
+    }
+}
 
 /// A text, with its first sixteen bytes as a big-endian number. That alone settles most comparisons.
 #[derive(Clone, Copy, Eq, PartialOrd, Ord)]
@@ -147,11 +170,12 @@ impl<T: ChunkValue> Dictionary<T> {
     }
 
     /// Encodes a column without nesting. `levels` has the definition level of each row.
-    pub(crate) fn encode(&self, column: ColumnDescPtr, levels: &[i16]) -> Result<EncodedChunk> {
-        let mut writer = ChunkWriter::new(column, Some((&self.page, self.entry_count)))?;
+    pub(crate) fn encode(&self, format: ChunkFormat, levels: &[i16]) -> Result<EncodedChunk> {
+        let page_rows = format.max_page_rows;
+        let mut writer = ChunkWriter::new(format, Some((&self.page, self.entry_count)))?;
         let bit_width = self.entry_count.next_power_of_two().trailing_zeros().max(1);
         let mut indices = &self.indices[..];
-        for levels in levels.chunks(MAX_PAGE_ROWS) {
+        for levels in levels.chunks(page_rows) {
             writer.write_data_page(levels, |count, page| {
                 page.push(bit_width.to_le_bytes()[0]);
                 write_run(&indices[..count], bit_width, |index| index, page);
@@ -162,6 +186,7 @@ impl<T: ChunkValue> Dictionary<T> {
         writer.finish(
             levels.len(),
             T::statistics(self.min, self.max, (levels.len() - self.indices.len()) as u64),
+            None,
         )
     }
 }
@@ -171,45 +196,93 @@ impl<T: ChunkValue> Dictionary<T> {
 pub(crate) fn encode_plain<T: ChunkValue>(
     mut values: impl ExactSizeIterator<Item = T> + Clone,
     value_bytes: usize,
-    column: ColumnDescPtr,
+    format: ChunkFormat,
     levels: &[i16],
 ) -> Result<Option<EncodedChunk>> {
     let Some(first) = values.clone().next() else { return Ok(None) };
     let mut min = first;
     let mut max = first;
     let null_count = levels.len() - values.len();
-    let mut writer = ChunkWriter::new(column, None)?;
-    for levels in levels.chunks(levels.len().div_ceil(1 + value_bytes / MAX_PAGE_BYTES).min(MAX_PAGE_ROWS)) {
+    let page_rows = levels.len().div_ceil(1 + value_bytes / MAX_PAGE_BYTES).min(format.max_page_rows);
+    let physical_type = format.column.physical_type();
+    let mut column_index =
+        if format.has_column_index { Some(ColumnIndexBuilder::new(physical_type)) } else { None };
+    let mut writer = ChunkWriter::new(format, None)?;
+
+    for levels in levels.chunks(page_rows) {
+        let mut page_bounds = None;
+        let mut page_nulls = 0;
         writer.write_data_page(levels, |count, page| {
-            for value in values.by_ref().take(count) {
-                min = min.min(value);
-                max = max.max(value);
-                value.write_plain(page);
-            }
+            page_bounds = write_plain(values.by_ref().take(count), page);
+            page_nulls = levels.len() - count;
         })?;
+
+        if let Some((page_min, page_max)) = page_bounds {
+            min = min.min(page_min);
+            max = max.max(page_max);
+        }
+        if let Some(index) = &mut column_index {
+            add_page(index, page_bounds, page_nulls.try_into()?);
+        }
     }
 
-    writer.finish(levels.len(), T::statistics(min, max, null_count as u64)).map(Some)
+    writer.finish(levels.len(), T::statistics(min, max, null_count as u64), column_index).map(Some)
+}
+
+/// Appends values to a page. Returns the lowest and the highest one.
+fn write_plain<T: ChunkValue>(mut values: impl Iterator<Item = T>, page: &mut Vec<u8>) -> Option<(T, T)> {
+    let first = values.next()?;
+    first.write_plain(page);
+
+    let mut min = first;
+    let mut max = first;
+    for value in values {
+        min = min.min(value);
+        max = max.max(value);
+        value.write_plain(page);
+    }
+
+    Some((min, max))
+}
+
+/// Adds a page to a column index. One without bounds has only nulls.
+fn add_page<T: ChunkValue>(index: &mut ColumnIndexBuilder, bounds: Option<(T, T)>, null_count: i64) {
+    let Some((min, max)) = bounds else {
+        return index.append(true, Vec::new(), Vec::new(), null_count, None);
+    };
+
+    let statistics = T::statistics(min, max, 0);
+    let lower = statistics.min_bytes_opt().unwrap_or_default().to_vec();
+    let upper = statistics.max_bytes_opt().unwrap_or_default().to_vec();
+    index.append(false, lower, upper, null_count, None);
 }
 
 /// Compresses and collects the pages of a chunk.
 struct ChunkWriter {
-    column: ColumnDescPtr,
+    format: ChunkFormat,
     chunk: TrackedWrite<Vec<u8>>,
     compressor: zstd::bulk::Compressor<'static>,
     page: Vec<u8>,
     /// The size of the dictionary page; 0 without one.
     data_offset: usize,
     uncompressed_bytes: usize,
+    offset_index: OffsetIndexBuilder,
 }
 
 impl ChunkWriter {
     /// Starts a chunk. `dictionary` has the content of its page and the number of entries.
-    fn new(column: ColumnDescPtr, dictionary: Option<(&[u8], usize)>) -> Result<Self> {
+    fn new(format: ChunkFormat, dictionary: Option<(&[u8], usize)>) -> Result<Self> {
         let chunk = TrackedWrite::new(Vec::new());
         let compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
-        let mut writer =
-            Self { column, chunk, compressor, page: Vec::new(), data_offset: 0, uncompressed_bytes: 0 };
+        let mut writer = Self {
+            format,
+            chunk,
+            compressor,
+            page: Vec::new(),
+            data_offset: 0,
+            uncompressed_bytes: 0,
+            offset_index: OffsetIndexBuilder::new(),
+        };
         if let Some((content, entry_count)) = dictionary {
             let buf = writer.compressor.compress(content)?.into();
             let num_values = to_u32(entry_count);
@@ -228,7 +301,7 @@ impl ChunkWriter {
         write_values: impl FnOnce(usize, &mut Vec<u8>),
     ) -> Result<()> {
         self.page.clear();
-        if self.column.max_def_level() > 0 {
+        if self.format.column.max_def_level() > 0 {
             let mut run = Vec::new();
             write_run(levels, 1, |level| level.cast_unsigned().into(), &mut run);
             self.page.extend_from_slice(&to_u32(run.len()).to_le_bytes());
@@ -244,16 +317,26 @@ impl ChunkWriter {
             rep_level_encoding: Encoding::RLE,
             statistics: None,
         };
-        self.append(CompressedPage::new(page, self.page.len()))
-    }
+        let written = self.append(CompressedPage::new(page, self.page.len()))?;
 
-    fn append(&mut self, page: CompressedPage) -> Result<()> {
-        self.uncompressed_bytes +=
-            SerializedPageWriter::new(&mut self.chunk).write_page(page)?.uncompressed_size;
+        self.offset_index
+            .append_offset_and_size(written.offset.try_into()?, written.compressed_size.try_into()?);
+        self.offset_index.append_row_count(levels.len().try_into()?);
         Ok(())
     }
 
-    fn finish(self, row_count: usize, statistics: Statistics) -> Result<EncodedChunk> {
+    fn append(&mut self, page: CompressedPage) -> Result<PageWriteSpec> {
+        let written = SerializedPageWriter::new(&mut self.chunk).write_page(page)?;
+        self.uncompressed_bytes += written.uncompressed_size;
+        Ok(written)
+    }
+
+    fn finish(
+        self,
+        row_count: usize,
+        statistics: Statistics,
+        column_index: Option<ColumnIndexBuilder>,
+    ) -> Result<EncodedChunk> {
         let chunk = Bytes::from(self.chunk.into_inner()?);
         let has_dictionary = self.data_offset > 0;
         let mut encodings = vec![Encoding::PLAIN, Encoding::RLE];
@@ -261,7 +344,7 @@ impl ChunkWriter {
             encodings.push(Encoding::RLE_DICTIONARY);
         }
 
-        let metadata = ColumnChunkMetaData::builder(self.column)
+        let metadata = ColumnChunkMetaData::builder(self.format.column)
             .set_compression(Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL)?))
             .set_encodings(encodings)
             .set_total_compressed_size(chunk.len().try_into()?)
@@ -277,8 +360,8 @@ impl ChunkWriter {
             rows_written: row_count as u64,
             metadata,
             bloom_filter: None,
-            column_index: None,
-            offset_index: None,
+            column_index: column_index.map(ColumnIndexBuilder::build).transpose()?,
+            offset_index: if self.format.has_offset_index { Some(self.offset_index.build()) } else { None },
         };
         Ok((chunk, description))
     }

@@ -11,11 +11,11 @@ use parquet::data_type::{
     Int32Type, Int64Type,
 };
 use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
-use parquet::schema::types::{ColumnDescPtr, Type as Node};
+use parquet::schema::types::Type as Node;
 
 use crate::Result;
 use crate::cell::Cell;
-use crate::column_chunk::{Dictionary, EncodedChunk, Text, encode_plain};
+use crate::column_chunk::{ChunkFormat, Dictionary, EncodedChunk, Text, encode_plain};
 
 /// The rows of the next row group, stored by column.
 #[derive(Debug)]
@@ -104,10 +104,12 @@ impl RowGroupBuffer {
 
     /// Writes all rows as one row group and clears the buffer.
     pub(crate) fn write<W: Write + Send>(&mut self, file_writer: &mut SerializedFileWriter<W>) -> Result<()> {
-        let descriptors = file_writer.schema_descr().columns().to_vec();
+        let descriptors = file_writer.schema_descr().columns().iter();
+        let formats: Vec<_> =
+            descriptors.map(|column| ChunkFormat::new(column, file_writer.properties())).collect();
         let mut group = file_writer.next_row_group()?;
-        for (column, descriptor) in self.columns.iter_mut().zip(descriptors) {
-            if let Some((pages, description)) = column.encode(descriptor)? {
+        for (column, format) in self.columns.iter_mut().zip(formats) {
+            if let Some((pages, description)) = column.encode(format)? {
                 group.append_column(&pages, description)?;
             } else if let Some(writer) = group.next_column()? {
                 column.write(writer)?;
@@ -126,30 +128,29 @@ impl RowGroupBuffer {
 
 impl ColumnBuffer {
     /// Encodes a top-level column of integers or texts. Returns `None` for a column that is left to [`Self::write`].
-    fn encode(&mut self, descriptor: ColumnDescPtr) -> Result<Option<EncodedChunk>> {
+    fn encode(&mut self, format: ChunkFormat) -> Result<Option<EncodedChunk>> {
         let levels = &self.definition_levels;
         if self.repetition_levels.is_some() {
             return Ok(None);
         }
 
+        let may_have_dictionary = !self.has_many_values && !format.has_column_index;
         let (plain_chunk, value_count) = match &mut self.values {
             ColumnValues::Int64(values) => {
-                if !self.has_many_values
+                if may_have_dictionary
                     && !values.is_sorted_by(|earlier, later| earlier < later)
                     && let Some(dictionary) = Dictionary::new(values.iter().copied())
                 {
-                    return Ok(Some(dictionary.encode(descriptor, levels)?));
+                    return Ok(Some(dictionary.encode(format, levels)?));
                 }
-                (encode_plain(values.iter().copied(), 8 * values.len(), descriptor, levels)?, values.len())
+                (encode_plain(values.iter().copied(), 8 * values.len(), format, levels)?, values.len())
             }
             ColumnValues::Text { text, ends } => {
                 let values = ranges(ends).map(|range| Text::new(text, range));
-                if !self.has_many_values
-                    && let Some(dictionary) = Dictionary::new(values.clone())
-                {
-                    return Ok(Some(dictionary.encode(descriptor, levels)?));
+                if may_have_dictionary && let Some(dictionary) = Dictionary::new(values.clone()) {
+                    return Ok(Some(dictionary.encode(format, levels)?));
                 }
-                let chunk = encode_plain(values, text.len(), descriptor, levels)?;
+                let chunk = encode_plain(values, text.len(), format, levels)?;
                 // A partition that gets no more rows must not keep this memory.
                 *text = String::new();
                 (chunk, ends.len())

@@ -1,19 +1,14 @@
 //! Decodes one primitive column of a Parquet row group into cells.
 
-use std::io::Cursor;
-use std::sync::Arc;
-
 use crate::iceberg_spec::{Literal, Type};
-use bytes::Bytes;
 use parquet::basic::{ConvertedType, LogicalType, TimeUnit};
 use parquet::column::reader::{ColumnReader, ColumnReaderImpl, get_column_reader};
 use parquet::data_type::DataType;
 use parquet::errors::ParquetError;
-use parquet::file::metadata::ColumnChunkMetaData;
-use parquet::file::reader::{ChunkReader, Length};
-use parquet::file::serialized_reader::SerializedPageReader;
 
-use super::{FileIo, Result, corrupt, unsupported};
+use super::chunk_bytes::Chunk;
+use super::row_ranges::RowRanges;
+use super::{FileIo, Result, unsupported};
 use crate::cell::Cell;
 use crate::iceberg_fields::primitive::{has_text_form, to_cell};
 
@@ -58,24 +53,12 @@ pub(super) struct ColumnDecoder {
 }
 
 impl ColumnDecoder {
-    /// Fetches a chunk of the file `uri`, whose row group has `rows` rows.
-    pub(super) fn open(
-        io: &FileIo,
-        uri: &str,
-        chunk: &ColumnChunkMetaData,
-        rows: u64,
-        field_type: &Type,
-    ) -> Result<Self> {
-        let start = u64::try_from(chunk.dictionary_page_offset().unwrap_or(chunk.data_page_offset()));
-        let (Ok(start), Ok(length)) = (start, u64::try_from(chunk.compressed_size())) else {
-            return Err(corrupt(uri, "a column chunk has a negative offset or size"));
-        };
-        let bytes = Chunk { start, bytes: io.read_range(uri, start..start + length)?.into() };
-        let rows = usize::try_from(rows).unwrap_or(usize::MAX);
-        let pages = SerializedPageReader::new(Arc::new(bytes), chunk, rows, None)
-            .map_err(|error| corrupt(uri, error))?;
+    /// Fetches a chunk. The caller must skip all rows that are not `wanted`.
+    pub(super) fn open(io: &FileIo, chunk: Chunk, wanted: &RowRanges, field_type: &Type) -> Result<Self> {
+        let uri = chunk.uri;
+        let column = chunk.metadata.column_descr_ptr();
+        let pages = chunk.fetch(io, wanted)?;
 
-        let column = chunk.column_descr_ptr();
         let unit = match (column.logical_type_ref(), column.converted_type()) {
             (Some(LogicalType::Timestamp(timestamp)), _) => &timestamp.unit,
             (Some(LogicalType::Time(time)), _) => &time.unit,
@@ -97,6 +80,21 @@ impl ColumnDecoder {
             text_type: if has_text_form(field_type) { Some(field_type.clone()) } else { None },
             reader: get_column_reader(column, Box::new(pages)),
         })
+    }
+
+    /// Passes over rows. A page that has no other rows is not decompressed.
+    pub(super) fn skip(&mut self, rows: usize) -> parquet::errors::Result<()> {
+        let skipped_rows = match &mut self.reader {
+            ColumnReader::BoolColumnReader(reader) => reader.skip_records(rows),
+            ColumnReader::Int32ColumnReader(reader) => reader.skip_records(rows),
+            ColumnReader::Int64ColumnReader(reader) => reader.skip_records(rows),
+            ColumnReader::Int96ColumnReader(reader) => reader.skip_records(rows),
+            ColumnReader::FloatColumnReader(reader) => reader.skip_records(rows),
+            ColumnReader::DoubleColumnReader(reader) => reader.skip_records(rows),
+            ColumnReader::ByteArrayColumnReader(reader) => reader.skip_records(rows),
+            ColumnReader::FixedLenByteArrayColumnReader(reader) => reader.skip_records(rows),
+        }?;
+        if skipped_rows == rows { Ok(()) } else { Err(invalid_values()) }
     }
 
     pub(super) fn read(&mut self, rows: usize) -> parquet::errors::Result<Batch> {
@@ -161,33 +159,4 @@ fn read_batch<T: DataType>(
 
 pub(super) fn invalid_values() -> ParquetError {
     ParquetError::General("a column has missing or invalid values".to_owned())
-}
-
-/// The bytes of one column chunk, addressed by their offsets in the file.
-struct Chunk {
-    start: u64,
-    bytes: Bytes,
-}
-
-impl Length for Chunk {
-    fn len(&self) -> u64 {
-        self.start + self.bytes.len() as u64
-    }
-}
-
-impl ChunkReader for Chunk {
-    type T = Cursor<Bytes>;
-
-    fn get_read(&self, start: u64) -> parquet::errors::Result<Self::T> {
-        let length = usize::try_from(self.len().saturating_sub(start))?;
-        self.get_bytes(start, length).map(Cursor::new)
-    }
-
-    fn get_bytes(&self, start: u64, length: usize) -> parquet::errors::Result<Bytes> {
-        let offset = start.checked_sub(self.start);
-        self.bytes.get_bytes(
-            offset.ok_or_else(|| ParquetError::General("a page precedes its column chunk".to_owned()))?,
-            length,
-        )
-    }
 }

@@ -1,18 +1,22 @@
 //! Reads the rows of a Parquet file, finding its columns by field ID.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 
 use crate::iceberg_spec::{DataFile, Field, Literal, NameMapping, TableMetadata, Type};
 use parquet::errors::ParquetError;
-use parquet::file::metadata::ParquetMetaData;
+use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData, RowGroupMetaData};
 
 use super::assemble::{Assembler, FileField};
+use super::chunk_bytes::Chunk;
 use super::column_decoder::{ColumnDecoder, invalid_values};
 use super::data_writer::value_range;
+use super::page_index::{Bounds, PageIndex};
+use super::row_ranges::RowRanges;
 use super::{FileIo, Result, corrupt, unsupported};
 use crate::cell::Cell;
+use crate::column_chunk::KEY_PAGE_ROWS;
 use crate::iceberg_fields::primitive::to_cell;
 
 /// The number of rows that are decoded at a time.
@@ -23,6 +27,8 @@ pub(super) struct DataReader<'a> {
     io: &'a FileIo,
     file: &'a DataFile,
     footer: ParquetMetaData,
+    /// Read when it is first needed.
+    page_index: OnceCell<PageIndex>,
     /// The fields that were looked up. Callers refer to them by their index.
     sources: RefCell<Vec<Rc<Source>>>,
 }
@@ -99,16 +105,40 @@ impl<'a> DataReader<'a> {
             file,
             footer: footer
                 .map_err(|_| corrupt(uri, "not a Parquet file of the size that its manifest says"))?,
+            page_index: OnceCell::new(),
             sources: RefCell::default(),
         };
-        match reader.row_group_sizes().into_iter().fold(0, u64::saturating_add) {
+        match reader.row_groups().last().map_or(0, |(_, rows)| rows.end) {
             rows if rows == file.record_count => Ok(reader),
             rows => Err(corrupt(uri, format!("it has {rows} rows, not {}", file.record_count))),
         }
     }
 
-    fn row_group_sizes(&self) -> Vec<u64> {
-        self.footer.row_groups().iter().map(|group| group.num_rows().cast_unsigned()).collect()
+    /// Returns each row group with the positions of its rows.
+    fn row_groups(&self) -> impl Iterator<Item = (&RowGroupMetaData, Range<u64>)> {
+        let mut end = 0_u64;
+        self.footer.row_groups().iter().map(move |group| {
+            let start = end;
+            end = start.saturating_add(group.num_rows().cast_unsigned());
+            (group, start..end)
+        })
+    }
+
+    /// Returns the page index, unless a row group with these rows is too small to be worth a request for it.
+    fn page_index_for(&self, rows: &Range<u64>) -> Result<Option<&PageIndex>> {
+        if rows.end - rows.start <= KEY_PAGE_ROWS as u64 {
+            return Ok(None);
+        }
+        if let Some(index) = self.page_index.get() {
+            return Ok(Some(index));
+        }
+
+        let index = PageIndex::read(self.io, self.file, &self.footer)?;
+        Ok(Some(self.page_index.get_or_init(|| index)))
+    }
+
+    fn source(&self, handle: usize) -> Rc<Source> {
+        Rc::clone(&self.sources.borrow()[handle])
     }
 
     fn root(&self) -> FileField<'_> {
@@ -155,93 +185,138 @@ impl<'a> DataReader<'a> {
         Ok(Some(self.add_source(source.ok_or_else(|| corrupt(&self.file.file_path, reason()))?)))
     }
 
-    /// Returns the first position of each row group for whose lowest and highest value in a column `is_excluded`.
-    pub(super) fn excluded_groups(
+    /// Returns all rows except those of the row groups and pages for whose bounds in a column `is_excluded`.
+    pub(super) fn candidate_rows(
         &self,
-        handle: usize,
+        handle: Option<usize>,
         is_excluded: impl Fn(&Literal, &Literal) -> bool,
-    ) -> Vec<u64> {
-        let source = Rc::clone(&self.sources.borrow()[handle]);
+    ) -> Result<RowRanges> {
+        let source = handle.map(|handle| self.source(handle));
         // Other writers may store the other types in another unit.
-        let Source::Primitive((
+        let Some(Source::Primitive((
             column,
             field_type @ (Type::Int | Type::Long | Type::String | Type::Uuid | Type::Date),
-        )) = &*source
+        ))) = source.as_deref()
         else {
-            return Vec::new();
+            return Ok(RowRanges::all());
         };
 
-        let mut position = 0;
-        let mut excluded = Vec::new();
-        for group in self.footer.row_groups().iter().filter(|group| group.num_rows() > 0) {
-            let statistics =
-                group.column(*column).statistics().filter(|statistics| !statistics.is_min_max_deprecated());
-            if statistics
-                .and_then(|statistics| value_range(statistics, field_type))
-                .is_some_and(|(min, max)| min <= max && is_excluded(&min, &max))
-            {
-                excluded.push(position);
-            }
-            position += group.num_rows().cast_unsigned();
-        }
-
-        excluded
-    }
-
-    /// Passes each row's position and cells to `on_row`. Row groups for whose positions `is_wanted` is false
-    /// are skipped. A column that is `None` is null.
-    pub(super) fn for_each_row(
-        &self,
-        columns: &[Option<usize>],
-        is_wanted: impl Fn(Range<u64>) -> bool,
-        mut on_row: impl FnMut(u64, &mut [Cell<'static>]) -> Result<()>,
-    ) -> Result<()> {
-        let invalid = |error: ParquetError| corrupt(&self.file.file_path, error);
-        let sources: Vec<_> = columns
-            .iter()
-            .map(|handle| handle.map(|index| Rc::clone(&self.sources.borrow()[index])))
-            .collect();
-        let mut position = 0;
-        let mut row = vec![Cell::Null; columns.len()];
-
-        for (group, rows) in self.footer.row_groups().iter().zip(self.row_group_sizes()) {
-            let end = position + rows;
-            if !is_wanted(position..end) {
-                position = end;
+        let may_match =
+            |bounds: Option<Bounds>| bounds.is_none_or(|(min, max)| min > max || !is_excluded(&min, &max));
+        let mut candidates = RowRanges::default();
+        for (group, rows) in self.row_groups() {
+            let chunk = group.column(*column);
+            if !may_match(chunk_bounds(chunk, field_type)) {
                 continue;
             }
 
-            let open_column = |(index, field_type): &(usize, Type)| {
-                ColumnDecoder::open(self.io, &self.file.file_path, group.column(*index), rows, field_type)
+            let index = self.page_index_for(&rows)?;
+            let Some(pages) = index.and_then(|index| index.bounds(chunk, &rows, field_type)) else {
+                candidates.push(rows);
+                continue;
             };
-            let open = |source: &Option<Rc<Source>>| {
-                source.iter().flat_map(|source| source.columns()).map(open_column).collect()
-            };
-            let mut decoders = sources.iter().map(open).collect::<Result<Vec<Vec<_>>>>()?;
+            for (page_rows, bounds) in pages {
+                if may_match(bounds) {
+                    candidates.push(page_rows);
+                }
+            }
+        }
 
-            while position < end {
-                let count = usize::try_from(end - position).map_or(BATCH_ROWS, |left| left.min(BATCH_ROWS));
-                let read = |(source, decoders): (&Option<Rc<Source>>, &mut Vec<ColumnDecoder>)| match source {
-                    Some(source) => source.read(decoders, count).map(Vec::into_iter),
-                    None => Ok(Vec::new().into_iter()),
-                };
-                let mut batches = sources
-                    .iter()
-                    .zip(&mut decoders)
-                    .map(read)
-                    .collect::<parquet::errors::Result<Vec<_>>>()
-                    .map_err(invalid)?;
+        Ok(candidates)
+    }
 
-                for _ in 0..count {
-                    for (cell, batch) in row.iter_mut().zip(&mut batches) {
-                        *cell = batch.next().unwrap_or(Cell::Null);
+    /// Passes the position and the cells of each `wanted` row to `on_row`. A column that is `None` is null.
+    pub(super) fn for_each_row(
+        &self,
+        columns: &[Option<usize>],
+        wanted: &RowRanges,
+        mut on_row: impl FnMut(u64, &mut [Cell<'static>]) -> Result<()>,
+    ) -> Result<()> {
+        let invalid = |error: ParquetError| corrupt(&self.file.file_path, error);
+        let mut row = vec![Cell::Null; columns.len()];
+
+        for (group, rows) in self.row_groups().filter(|(_, rows)| wanted.overlaps(rows)) {
+            let mut decoder = self.open_group(group, &rows, columns, wanted)?;
+            for range in wanted.within(&rows) {
+                decoder.skip_to(range.start).map_err(invalid)?;
+                while decoder.position < range.end {
+                    let start = decoder.position;
+                    let mut batches = decoder.read_until(range.end).map_err(invalid)?;
+
+                    for position in start..decoder.position {
+                        for (cell, batch) in row.iter_mut().zip(&mut batches) {
+                            *cell = batch.next().unwrap_or(Cell::Null);
+                        }
+                        on_row(position, &mut row)?;
                     }
-                    on_row(position, &mut row)?;
-                    position += 1;
                 }
             }
         }
 
         Ok(())
     }
+
+    /// Fetches what the `wanted` ones among a row group's `rows` have in these columns.
+    fn open_group(
+        &self,
+        group: &RowGroupMetaData,
+        rows: &Range<u64>,
+        columns: &[Option<usize>],
+        wanted: &RowRanges,
+    ) -> Result<GroupDecoder> {
+        let page_index = if wanted.covers(rows) { None } else { self.page_index_for(rows)? };
+        let open_column = |(index, field_type): &(usize, Type)| {
+            let metadata = group.column(*index);
+            let pages = page_index.and_then(|page_index| page_index.pages(metadata, rows));
+            let chunk =
+                Chunk { uri: &self.file.file_path, metadata, row_count: rows.end - rows.start, pages };
+            ColumnDecoder::open(self.io, chunk, wanted, field_type)
+        };
+
+        let mut fields = Vec::new();
+        for handle in columns {
+            let source =
+                handle.map_or_else(|| Rc::new(Source::Constant(Cell::Null)), |handle| self.source(handle));
+            let decoders = source.columns().iter().map(open_column).collect::<Result<_>>()?;
+            fields.push((source, decoders));
+        }
+
+        Ok(GroupDecoder { fields, position: rows.start })
+    }
+}
+
+/// Decodes some fields of one row group.
+struct GroupDecoder {
+    fields: Vec<(Rc<Source>, Vec<ColumnDecoder>)>,
+    /// The position of the next row in the file.
+    position: u64,
+}
+
+impl GroupDecoder {
+    fn skip_to(&mut self, position: u64) -> parquet::errors::Result<()> {
+        let rows = usize::try_from(position - self.position)?;
+        for decoder in self.fields.iter_mut().flat_map(|(_, decoders)| decoders) {
+            decoder.skip(rows)?;
+        }
+
+        self.position = position;
+        Ok(())
+    }
+
+    /// Returns the cells that each field has in the next batch of rows before `end`.
+    fn read_until(&mut self, end: u64) -> parquet::errors::Result<Vec<std::vec::IntoIter<Cell<'static>>>> {
+        let rows = usize::try_from(end - self.position).map_or(BATCH_ROWS, |left| left.min(BATCH_ROWS));
+        let mut batches = Vec::with_capacity(self.fields.len());
+        for (source, decoders) in &mut self.fields {
+            batches.push(source.read(decoders, rows)?.into_iter());
+        }
+
+        self.position += rows as u64;
+        Ok(batches)
+    }
+}
+
+fn chunk_bounds(chunk: &ColumnChunkMetaData, field_type: &Type) -> Option<Bounds> {
+    let statistics = chunk.statistics()?;
+    if statistics.is_min_max_deprecated() { None } else { value_range(statistics, field_type) }
 }

@@ -173,7 +173,7 @@ impl DataWriter {
         if let Some(file) = slot {
             return Ok(Arc::clone(file));
         }
-        let file = SpoolFile::new(&self.io, &self.layout.parquet_schema, &self.layout.columns.properties)?;
+        let file = SpoolFile::new(&self.io, &self.layout.parquet_schema, &self.layout.properties)?;
         Ok(Arc::clone(slot.insert(Arc::new(Mutex::new(file)))))
     }
 

@@ -8,6 +8,7 @@ use crate::iceberg_spec::{Content, DataFile, Field, ManifestEntry, Type};
 use super::data_reader::DataReader;
 use super::data_writer::SpoolFile;
 use super::layout::{Layout, PartitionKey, parquet_schema};
+use super::row_ranges::RowRanges;
 use super::{FileIo, Result, Table, corrupt, unsupported};
 use crate::cell::Cell;
 use crate::columns::RowGroupBuffer;
@@ -104,7 +105,7 @@ fn read_positions(io: &FileIo, file: &DataFile) -> Result<PositionsByFile> {
     let mut positions = PositionsByFile::new();
     reader.for_each_row(
         &[PATH_ID, POSITION_ID].map(|id| reader.column_with_id(id)),
-        |_| true,
+        &RowRanges::all(),
         |_, row| {
             let [Cell::Text(uri), Cell::Int(position)] = row else {
                 return Err(corrupt(&file.file_path, "not a position delete file"));

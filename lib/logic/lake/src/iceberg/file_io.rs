@@ -113,6 +113,12 @@ impl FileIo {
         Ok(bytes)
     }
 
+    /// Returns the number of bytes between two ranges of a file up to which one read costs less than two.
+    pub(super) fn max_read_gap(&self, uri: &str) -> Result<u64> {
+        let (store, _) = self.resolve(uri)?;
+        Ok(store.max_read_gap())
+    }
+
     /// Creates a small file atomically. Returns false if it exists.
     pub(super) fn create(&self, uri: &str, content: &[u8]) -> Result<bool> {
         let (store, name) = self.resolve(uri)?;

@@ -69,9 +69,7 @@ impl Table {
                 .iter()
                 .map(|field| reader.column(field, self.metadata()))
                 .collect::<Result<Vec<_>>>()?;
-            let excluded = index
-                .and_then(|index| columns[index])
-                .map_or_default(|column| reader.excluded_groups(column, is_outside));
+            let candidates = reader.candidate_rows(index.and_then(|index| columns[index]), is_outside)?;
 
             let write_row = |position, cells: &mut [Cell<'static>]| {
                 let value = index.and_then(|index| match &cells[index] {
@@ -104,7 +102,7 @@ impl Table {
                 on_row(&row);
                 Ok(())
             };
-            reader.for_each_row(&columns, |rows| !excluded.contains(&rows.start), write_row)?;
+            reader.for_each_row(&columns, &candidates, write_row)?;
         }
 
         Ok(())

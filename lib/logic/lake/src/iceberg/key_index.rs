@@ -12,6 +12,7 @@ use super::change_set::Key;
 use super::data_reader::DataReader;
 use super::deletes::DeleteIndex;
 use super::layout::{Layout, key_literal};
+use super::row_ranges::RowRanges;
 use super::{Result, Table};
 use crate::cell::Cell;
 
@@ -25,13 +26,13 @@ pub(super) fn with_versions(layout: &Layout) -> Result<Arc<Layout>> {
     Ok(Arc::new(Layout::new(schema, layout.spec.clone())?))
 }
 
-/// Passes the version of each row in the row groups for which `is_wanted` to `on_version`.
+/// Passes the version of each `wanted` row to `on_version`.
 pub(super) fn read_versions(
     reader: &DataReader,
-    is_wanted: impl Fn(std::ops::Range<u64>) -> bool,
+    wanted: &RowRanges,
     mut on_version: impl FnMut(u64, Option<&str>),
 ) -> Result<()> {
-    reader.for_each_row(&[reader.column_with_id(VERSION_ID)], is_wanted, |position, cells| {
+    reader.for_each_row(&[reader.column_with_id(VERSION_ID)], wanted, |position, cells| {
         on_version(position, if let Cell::Text(version) = &cells[0] { Some(version) } else { None });
         Ok(())
     })
@@ -110,21 +111,17 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         let columns = self.fields.iter().map(|field| reader.column(field, self.table.metadata()));
         let columns = columns.collect::<Result<Vec<_>>>()?;
         let is_excluded = |lower: &Literal, upper: &Literal| !self.has_key_between(Some(lower), Some(upper));
-        let excluded = columns[0].map_or_default(|first| reader.excluded_groups(first, is_excluded));
+        let candidates = reader.candidate_rows(columns[0], is_excluded)?;
         let mut matches = Vec::new();
         let mut values = Vec::new();
-        reader.for_each_row(
-            &columns,
-            |group| excluded.binary_search(&group.start).is_err(),
-            |position, cells| {
-                values.clear();
-                values.extend(cells.iter().map(key_literal));
-                if let Some(&key) = self.keys.get(&values[..]) {
-                    matches.push(Match { position, key: key.clone(), version: None });
-                }
-                Ok(())
-            },
-        )?;
+        reader.for_each_row(&columns, &candidates, |position, cells| {
+            values.clear();
+            values.extend(cells.iter().map(key_literal));
+            if let Some(&key) = self.keys.get(&values[..]) {
+                matches.push(Match { position, key: key.clone(), version: None });
+            }
+            Ok(())
+        })?;
 
         if !matches.is_empty() {
             let deleted = delete_index.positions(self.table.io(), entry)?;
@@ -133,15 +130,11 @@ impl<'t, 'k> KeySearch<'t, 'k> {
 
         if reader.column_with_id(VERSION_ID).is_some() {
             let positions: Vec<_> = matches.iter().map(|row| row.position).collect();
-            read_versions(
-                &reader,
-                |group| overlaps(&positions, &group),
-                |position, version| {
-                    if let Ok(index) = positions.binary_search(&position) {
-                        matches[index].version = version.map(str::to_owned);
-                    }
-                },
-            )?;
+            read_versions(&reader, &RowRanges::around(&positions), |position, version| {
+                if let Ok(index) = positions.binary_search(&position) {
+                    matches[index].version = version.map(str::to_owned);
+                }
+            })?;
         }
 
         Ok(matches)
@@ -153,16 +146,18 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         let mut found = Vec::new();
         let delete_index = DeleteIndex::new(&files.deletes)?;
         for entry in &files.data {
-            let mut matches = self.find(entry, &delete_index)?.into_iter().peekable();
-            if matches.peek().is_none() {
+            let matches = self.find(entry, &delete_index)?;
+            if matches.is_empty() {
                 continue;
             }
 
+            let positions: Vec<_> = matches.iter().map(|row| row.position).collect();
+            let mut matches = matches.into_iter().peekable();
             let reader = DataReader::open(self.table.io(), &entry.file)?;
             let columns = fields.iter().map(|field| reader.column(field, self.table.metadata()));
             reader.for_each_row(
                 &columns.collect::<Result<Vec<_>>>()?,
-                |_| true,
+                &RowRanges::around(&positions),
                 |position, cells| {
                     let row = matches.next_if(|row| row.position == position);
                     found.extend(row.map(|row| (row, Key(cells.iter().map(key_literal).collect()))));
@@ -192,10 +187,4 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         let first_in_range = values.partition_point(|value| lower.is_some_and(|lower| *value < lower));
         values.get(first_in_range).is_some_and(|value| upper.is_none_or(|upper| *value <= upper))
     }
-}
-
-/// Whether one of the ascending positions is in a range.
-pub(super) fn overlaps(positions: &[u64], range: &std::ops::Range<u64>) -> bool {
-    let first = positions.partition_point(|position| *position < range.start);
-    positions.get(first).is_some_and(|position| *position < range.end)
 }

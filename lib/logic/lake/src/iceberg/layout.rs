@@ -5,12 +5,14 @@ use std::sync::Arc;
 use crate::iceberg_spec::{Field, Literal, PartitionSpec, Transform, Type};
 use ndjson::Value;
 use parquet::basic::{LogicalType, Repetition, TimeUnit, Type as Physical};
-use parquet::schema::types::Type as Node;
+use parquet::file::properties::{EnabledStatistics, WriterProperties};
+use parquet::schema::types::{ColumnPath, Type as Node};
 use typed_json::parse;
 use values::time::TimestampParser;
 
 use super::{Result, unsupported};
 use crate::cell::Cell;
+use crate::column_chunk::KEY_PAGE_ROWS;
 use crate::columns::RowGroupBuffer;
 use crate::iceberg_fields::mapping::column_type;
 use crate::iceberg_fields::primitive::{has_text_form, parse_json, parse_text, to_cell};
@@ -29,6 +31,7 @@ pub(super) struct Layout {
     /// The same fields, as columns of JSON rows.
     pub(super) columns: crate::Table,
     pub(super) parquet_schema: Arc<Node>,
+    pub(super) properties: Arc<WriterProperties>,
     pub(super) partition_types: Vec<Type>,
     partition_sources: Vec<PartitionSource>,
     /// The cells whose field allows fewer values than its column type.
@@ -77,8 +80,17 @@ impl Layout {
             field.required || is_converted(field) || matches!(field.field_type, Type::Int | Type::Float)
         };
 
+        let columns = crate::Table::from_schema(Schema::new(columns).map_err(unsupported)?)?;
+        let first_key =
+            schema.identifier_field_ids.first().and_then(|id| fields.iter().find(|field| field.id == *id));
+        let properties = match first_key {
+            Some(field) => with_page_index(&columns.properties, field),
+            None => Arc::clone(&columns.properties),
+        };
+
         Ok(Self {
-            columns: crate::Table::from_schema(Schema::new(columns).map_err(unsupported)?)?,
+            columns,
+            properties,
             parquet_schema: parquet_schema(&fields)?,
             partition_types,
             partition_sources: partition_sources.ok_or_else(|| {
@@ -199,6 +211,20 @@ impl Layout {
         );
         levels.collect()
     }
+}
+
+/// Returns properties that give a key column small pages with bounds, so that a lookup reads little of it. All
+/// other columns then get an offset index.
+fn with_page_index(properties: &WriterProperties, key: &Field) -> Arc<WriterProperties> {
+    let path = ColumnPath::from(&*key.name);
+    let builder = properties
+        .clone()
+        .into_builder()
+        .set_column_statistics_enabled(path.clone(), EnabledStatistics::Page)
+        .set_column_data_page_row_count_limit(path.clone(), KEY_PAGE_ROWS)
+        // A lookup would have to read all of a dictionary.
+        .set_column_dictionary_enabled(path, false);
+    Arc::new(builder.build())
 }
 
 /// Checks what a field demands beyond its column type, and gives equal values the same text.

@@ -12,8 +12,9 @@ use super::convert::{convert, observe_number};
 use super::data_reader::DataReader;
 use super::data_writer::DataWriter;
 use super::deletes::{DeleteIndex, write_positions};
-use super::key_index::{KeyIndex, KeySearch, Match, VERSION_ID, overlaps, read_versions};
+use super::key_index::{KeyIndex, KeySearch, Match, VERSION_ID, read_versions};
 use super::layout::Layout;
+use super::row_ranges::RowRanges;
 use super::table::LiveFiles;
 use super::{Error, Result, Table, unsupported};
 use crate::cell::Cell;
@@ -29,11 +30,11 @@ pub(super) struct Projection<'a> {
 }
 
 impl Projection<'_> {
-    /// Passes the rows whose position `is_wanted` to `on_row`.
+    /// Passes those of the `candidates` whose position `is_wanted` to `on_row`.
     fn read(
         &self,
         reader: &DataReader,
-        is_group_wanted: impl Fn(std::ops::Range<u64>) -> bool,
+        candidates: &RowRanges,
         is_wanted: impl Fn(u64) -> bool,
         mut on_row: impl FnMut(u64, &[Cell<'static>]) -> Result<()>,
     ) -> Result<()> {
@@ -49,7 +50,7 @@ impl Projection<'_> {
             }
         }
 
-        reader.for_each_row(&columns, is_group_wanted, |position, cells| {
+        reader.for_each_row(&columns, candidates, |position, cells| {
             if !is_wanted(position) {
                 return Ok(());
             }
@@ -72,14 +73,10 @@ impl Projection<'_> {
         let field = self.replaced.get(&index).unwrap_or(&self.layout.fields[index]);
         let stored_type = column_type(field).unwrap_or(ColumnType::Json);
 
-        reader.for_each_row(
-            &[reader.column(field, self.table.metadata())?],
-            |_| true,
-            |_, cells| {
-                observe_number(&cells[0], stored_type, range);
-                Ok(())
-            },
-        )
+        reader.for_each_row(&[reader.column(field, self.table.metadata())?], &RowRanges::all(), |_, cells| {
+            observe_number(&cells[0], stored_type, range);
+            Ok(())
+        })
     }
 
     /// Copies a file's rows, except for the `deleted` positions.
@@ -87,7 +84,7 @@ impl Projection<'_> {
         self.layout.check_rewritable()?;
         let reader = DataReader::open(self.table.io(), file)?;
         let is_live = |position: u64| deleted.binary_search(&position).is_err();
-        self.read(&reader, |_| true, is_live, |_, cells| push_complete(self.layout, cells, output))
+        self.read(&reader, &RowRanges::all(), is_live, |_, cells| push_complete(self.layout, cells, output))
     }
 
     /// Whether a file has values of a replaced column.
@@ -279,7 +276,7 @@ impl Merge<'_> {
         if !self.changes.truncates.is_empty() {
             read_versions(
                 &DataReader::open(self.projection.table.io(), file)?,
-                |_| true,
+                &RowRanges::all(),
                 |position, version| {
                     if self.changes.is_truncated(version) {
                         positions.push(position);
@@ -303,17 +300,12 @@ impl Merge<'_> {
         let is_wanted = |position| positions.binary_search(&position).is_ok();
         let mut rows = rows.into_iter();
 
-        self.projection.read(
-            &reader,
-            |group| overlaps(&positions, &group),
-            is_wanted,
-            |_, cells| {
-                if let Some(base) = rows.next().and_then(|row| base_rows.get_mut(&row.key)) {
-                    *base = Some(cells.to_vec());
-                }
-                Ok(())
-            },
-        )
+        self.projection.read(&reader, &RowRanges::around(&positions), is_wanted, |_, cells| {
+            if let Some(base) = rows.next().and_then(|row| base_rows.get_mut(&row.key)) {
+                *base = Some(cells.to_vec());
+            }
+            Ok(())
+        })
     }
 }
 

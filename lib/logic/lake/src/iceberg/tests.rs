@@ -1,9 +1,12 @@
 //! Tests of whole operations on tables in a temporary directory. The end-to-end tests read such tables with
 //! `PyIceberg` and Spark.
 
+mod lookups;
+
 use std::collections::BTreeMap;
 
 use super::data_reader::DataReader;
+use super::row_ranges::RowRanges;
 use super::*;
 use crate::cell::Cell;
 use crate::{CommittedOffsets, Schema, SourceTypes};
@@ -18,6 +21,15 @@ struct Fixture {
 
 impl Fixture {
     fn new(columns: &str, key: &[&str], partitioning: &[&str]) -> Self {
+        Self::with_source_types(columns, key, partitioning, &SourceTypes::default())
+    }
+
+    fn with_source_types(
+        columns: &str,
+        key: &[&str],
+        partitioning: &[&str],
+        source_types: &SourceTypes,
+    ) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let io = FileIo::new(directory.path().to_owned(), |_| Err(unsupported("no S3")));
         let url = format!("file:{}", directory.path().display());
@@ -31,7 +43,7 @@ impl Fixture {
                     schema: &schema(columns),
                     key: &key,
                     partitioning: &partitioning,
-                    source_types: &SourceTypes::default(),
+                    source_types,
                 },
             )
             .unwrap();
@@ -71,16 +83,12 @@ impl Fixture {
             };
 
             reader
-                .for_each_row(
-                    &columns,
-                    |_| true,
-                    |position, cells| {
-                        if !scan.deleted_rows.contains(&position) {
-                            rows.push(cells.iter().map(text).collect::<Vec<_>>().join(" "));
-                        }
-                        Ok(())
-                    },
-                )
+                .for_each_row(&columns, &RowRanges::all(), |position, cells| {
+                    if !scan.deleted_rows.contains(&position) {
+                        rows.push(cells.iter().map(text).collect::<Vec<_>>().join(" "));
+                    }
+                    Ok(())
+                })
                 .unwrap();
         }
 

@@ -203,6 +203,14 @@ impl Store {
         }
     }
 
+    /// Returns the number of bytes between two ranges up to which one read costs less than two.
+    pub(crate) fn max_read_gap(&self) -> u64 {
+        match &self.0 {
+            Backend::Local(_) => 16 << 10,
+            Backend::S3(_) => 4 << 20,
+        }
+    }
+
     /// Returns the number of concurrent reads that is worthwhile for this backend.
     pub(crate) fn read_concurrency(&self) -> usize {
         match &self.0 {

@@ -9,6 +9,7 @@ use super::diff::{FileRows, Selection};
 use crate::ColumnType;
 use crate::cell::Cell;
 use crate::iceberg::data_reader::DataReader;
+use crate::iceberg::row_ranges::RowRanges;
 use crate::iceberg::{Result, corrupt, unsupported};
 use crate::iceberg_fields::mapping::column_type;
 use crate::iceberg_fields::primitive::write_json;
@@ -56,10 +57,11 @@ impl Selection {
         }
     }
 
-    fn may_overlap(&self, range: &Range<u64>) -> bool {
-        let Self::Only(positions) = self else { return true };
-        let first = positions.partition_point(|position| *position < range.start);
-        positions.get(first).is_some_and(|position| range.contains(position))
+    fn ranges(&self) -> RowRanges {
+        match self {
+            Self::Only(positions) => RowRanges::around(positions),
+            Self::AllExcept(_) => RowRanges::all(),
+        }
     }
 }
 
@@ -114,7 +116,7 @@ impl Changelog<'_> {
                 })
             };
 
-            let result = reader.for_each_row(&columns, |group| selection.may_overlap(&group), pass_row);
+            let result = reader.for_each_row(&columns, &selection.ranges(), pass_row);
 
             if let Some(error) = caller_error {
                 return Ok(Err(error));

@@ -18,6 +18,7 @@ use crate::iceberg::data_reader::DataReader;
 use crate::iceberg::data_writer::{DataWriter, discard};
 use crate::iceberg::key_index::{KeySearch, read_versions};
 use crate::iceberg::layout::{Layout, key_literal, literal};
+use crate::iceberg::row_ranges::RowRanges;
 use crate::iceberg::state::{CHANGES, LATEST_VERSION, LEGACY_TRUNCATE};
 use crate::iceberg::{Result, deleted_keys, evolution, unsupported};
 
@@ -130,7 +131,7 @@ impl TableWriter {
         for scan in self.table.scan()?.iter().take_while(|_| !self.changes.is_reset) {
             read_versions(
                 &DataReader::open(self.table.io(), &scan.file)?,
-                |_| true,
+                &RowRanges::all(),
                 |position, version| {
                     has_any |= version.is_none() && scan.deleted_rows.binary_search(&position).is_err();
                 },
