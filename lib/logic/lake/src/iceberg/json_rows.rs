@@ -1,6 +1,6 @@
 //! Reads the current rows of a table as JSON.
 
-use crate::iceberg_spec::{Field, Literal};
+use crate::iceberg_spec::{Field, Literal, Type};
 
 use super::data_reader::DataReader;
 use super::{Result, ScanFile, Table, corrupt};
@@ -50,6 +50,15 @@ impl Table {
             after.as_ref().is_some_and(|after| upper <= after)
                 || until.as_ref().is_some_and(|until| lower > until)
         };
+        let has_uuids = index.is_some_and(|index| fields[index].field_type == Type::Uuid);
+        let excludes_bounds = |lower: &Literal, upper: &Literal| match (lower, upper) {
+            // Only a UUID's text sorts like the value that it stands for.
+            (Literal::Text(lower), Literal::Text(upper)) => {
+                let bounds = to_literal(lower).zip(to_literal(upper));
+                has_uuids && bounds.is_some_and(|(lower, upper)| is_outside(&lower, &upper))
+            }
+            _ => is_outside(lower, upper),
+        };
 
         for scan in files {
             let bounds_of = |field: &Field| {
@@ -59,7 +68,7 @@ impl Table {
             };
             if index
                 .and_then(|index| bounds_of(&fields[index]))
-                .is_some_and(|(lower, upper)| is_outside(&lower, &upper))
+                .is_some_and(|(lower, upper)| excludes_bounds(&lower, &upper))
             {
                 continue;
             }
@@ -69,7 +78,8 @@ impl Table {
                 .iter()
                 .map(|field| reader.column(field, self.metadata()))
                 .collect::<Result<Vec<_>>>()?;
-            let candidates = reader.candidate_rows(index.and_then(|index| columns[index]), is_outside)?;
+            let candidates =
+                reader.candidate_rows(index.and_then(|index| columns[index]), excludes_bounds)?;
 
             let write_row = |position, cells: &mut [Cell<'static>]| {
                 let value = index.and_then(|index| match &cells[index] {

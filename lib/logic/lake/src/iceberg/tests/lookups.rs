@@ -181,3 +181,18 @@ fn a_lookup_finds_the_version_of_its_own_row() {
         }
     }
 }
+
+#[test]
+fn a_range_has_exactly_its_rows() {
+    let uuid_as_text = KeyType { logical_type: None, ..UUID };
+    for key_type in [LONG, UUID, uuid_as_text] {
+        let lake = key_type.table(&["id"], 0..4 * PAGE);
+        let bound = |number| Some((key_type.value)(number).replace('"', ""));
+        let range = RowRange { column: "id", bounds: [bound(PAGE - 2), bound(2 * PAGE)] };
+
+        let mut expected: Vec<_> = (PAGE - 1..=2 * PAGE).map(|number| key_type.row(number)).collect();
+        expected.sort();
+        let rows = json_rows(&lake, Some(&range));
+        assert!(rows == expected, "{} rows in {range:?}", rows.len());
+    }
+}
