@@ -17,7 +17,7 @@ pub(crate) struct Guard<'a> {
 }
 
 impl Guard<'_> {
-    /// Checks what every roll needs: all of etcd's members, and an API server.
+    /// Checks what every roll needs: all of etcd's members, and an API server. The member of `excused` may be down.
     pub(crate) fn check_cluster(&self, excused: Option<&Host>) -> Result {
         let etcd = self.view.etcd.as_ref().map_err(Failure::clone)?;
         quorum::check_all_alive(etcd, excused.map(|host| self.member_id(host)).transpose()?.flatten())?;
@@ -93,7 +93,9 @@ impl Guard<'_> {
         }
 
         let others = self.view.api_servers.iter().filter(|(name, _)| **name != host.name);
-        match others.map(|(_, result)| result.as_ref().err()).collect::<Option<Vec<_>>>().as_deref() {
+        // `None` if one of the other API servers is ready; otherwise the failure of each.
+        let failures: Option<Vec<_>> = others.map(|(_, result)| result.as_ref().err()).collect();
+        match failures.as_deref() {
             None => Ok(()),
             Some([]) => self.require_downtime("guard", format!("{} is the only control plane", host.name)),
             Some([failure, ..]) => {
@@ -129,6 +131,7 @@ impl Guard<'_> {
                 let reason =
                     format!("without {}, {balancer_name} has no server for {backend}", batch.join(", "));
                 match backend {
+                    // `check_api_servers` has decided about the only control plane.
                     API_BACKEND if self.cluster.control_planes.len() == 1 => {}
                     API_BACKEND => {
                         let hint = "lb-stats on that balancer shows the servers";

@@ -102,6 +102,7 @@ impl<'a> Replicas<'a> {
     pub(crate) fn lock(cluster: &'a Cluster<'a>, holder: &'a str, timeout: Duration) -> Result<Self> {
         let names = replica_names(cluster);
         let has_majority = |reading: &Reading| reading.absent.len() * 2 < names.len();
+        // `wait_for` repeats the attempt after an outer `Err`. An inner result, good or bad, is final.
         let mut reading = cluster.wait_for(timeout, || {
             let result = lock_reachable(cluster, &names, holder);
             let Some(reading) = result.as_ref().ok().filter(|reading| !has_majority(reading)) else {
@@ -151,6 +152,8 @@ impl<'a> Replicas<'a> {
         journal.sequence += 1;
         state.journal = journal.clone();
         let request = Request::WriteJournal { holder: self.holder.to_owned(), journal: Box::new(journal) };
+        // An outer `Err` means that no majority was reached, and all hosts are tried again. An inner `Err` means that
+        // another run has the lock, which is final.
         let result = self.cluster.wait_for(WRITE_TIMEOUT, || {
             let names: Vec<_> = self.names.iter().filter(|name| !state.absent.contains(**name)).collect();
             let replies = self.cluster.in_parallel(&names, |name| self.cluster.call::<()>(name, &request));

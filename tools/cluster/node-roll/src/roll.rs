@@ -266,6 +266,8 @@ impl<'a> Roll<'a> {
                 journal.fingerprint.clone_from(&self.operation.fingerprint);
                 journal.done.clear();
                 for progress in journal.active.values_mut() {
+                    // The step or its input has changed, so it must run again. A host that is back in service must
+                    // first be taken out again.
                     progress.stage =
                         progress.stage.min(if progress.is_back { Stage::Preparing } else { Stage::Running });
                 }

@@ -191,6 +191,7 @@ fn survey(step: &Step) -> cli::Result<Vec<Access>> {
         expires_at: Some(it.expires_at),
     }));
 
+    // Of several kubeconfigs with the same role, only the one that expires last is listed.
     let key = |access: &Access| (access.user.clone(), access.group.clone(), access.binding.clone());
     list.sort_by_cached_key(|access| (key(access), std::cmp::Reverse(access.expires_at.clone())));
     list.dedup_by_key(|access| key(access));

@@ -306,7 +306,8 @@ impl Addon<'_, '_> {
                 }
                 None
             }
-            // Only an edit by hand explains that, and the flow's check has not looked for one.
+            // The API refuses files that it has accepted before, so an object was edited by hand. `check` skips an
+            // add-on that is current, so the dry run that gives the reason is made here.
             Difference::Refused if is_current => self.dry_run(&wanted).map(|()| None)?,
             Difference::None | Difference::Refused => None,
             Difference::Found(diff) if is_chart => Some(redact::diff(&diff)),
@@ -368,6 +369,7 @@ impl Addon<'_, '_> {
         let objects =
             parse::<Objects>(&self.step.read(&["kubectl", "get", "-f", &file, "-o", "json"])?)?.into_list();
         let now: BTreeSet<_> = objects.iter().map(Object::line).collect();
+        // The empty digest marks the installation as unfinished, so that an interrupted run is repeated.
         self.record("", &(before | &now), None)?;
 
         let deadline = Instant::now() + self.timeout();
@@ -406,6 +408,7 @@ impl Addon<'_, '_> {
         let Args { name, namespace, seconds, .. } = self.args;
         let chart = self.file("tgz");
         let arriving = self.arriving(wanted, before)?;
+        // The empty digest marks the installation as unfinished, so that an interrupted run is repeated.
         self.record("", &BTreeSet::new(), None)?;
         self.hand_to_helm(&arriving)?;
 

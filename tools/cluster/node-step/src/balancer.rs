@@ -69,6 +69,7 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
         drops_watcher.then_some("--prune").into_iter().chain(has_selinux.then_some("--selinux")).collect();
     let input = text(&rendered.stdout);
     let plan = step.run(&[&["lb-apply", "plan"], &options[..]].concat(), &input)?;
+    // lb-apply exits with 1 if changes are pending, and with a higher status if it fails.
     if !step.is_apply() && !plan.exit.success() {
         return step.pass_on(&plan);
     }
@@ -107,6 +108,7 @@ pub(crate) fn reload_ca(step: &mut Step) -> Result {
     let Some(settings) = step.required_platform()?.load_balancing else { return Ok(()) };
     if settings.ca_file != CA_CERTIFICATE {
         copy_ca(step, &settings.ca_file)?;
+        // The file must now have each certificate of the CA. Both texts are compared without whitespace.
         let [ca, own] = [CA_CERTIFICATE, &settings.ca_file]
             .map(|path| read_file(path).split_whitespace().collect::<String>());
         if step.is_apply()

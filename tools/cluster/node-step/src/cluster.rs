@@ -65,6 +65,7 @@ impl JoinArgs {
         }
 
         let result = step.pass_on(&first);
+        // Status 3 reports a failure that may pass, so only that gets the second try.
         if first.exit != ProcessExit::Code(3) {
             return result;
         }

@@ -71,6 +71,7 @@ fn set_exemption(step: &mut Step, name: &str, is_exempt: bool) -> Result {
 fn report_violations(step: &mut Step, Args { level, exempt, leaving }: &Args) -> Result {
     let skipped: Vec<_> = exempt.iter().map(String::as_str).chain(["kube-system"]).collect();
     let label = format!("{ENFORCE}={level}");
+    // The level will apply to the namespaces without a level of their own, and to those that lose their exemption.
     for affected in [&format!("!{ENFORCE}"), MARKER] {
         let selector = format!("{affected},kubernetes.io/metadata.name notin ({})", skipped.join(","));
         let words =

@@ -210,16 +210,18 @@ impl<'a> Step<'a> {
         process::run(&mut command, &options).unavailable(context)
     }
 
-    /// Runs a program that must succeed, and returns its output.
+    /// Runs a program that must succeed with this standard input, and returns its output.
     pub(crate) fn feed(&self, words: &[&str], input: &str) -> cli::Result<String> {
         let output = self.run(words, input)?;
         if output.exit.success() { Ok(text(&output.stdout)) } else { Err(failure(words, &output)) }
     }
 
+    /// As [`Self::feed`], without input.
     pub(crate) fn read(&self, words: &[&str]) -> cli::Result<String> {
         self.feed(words, "")
     }
 
+    /// As [`Self::read`], but discards the output.
     pub(crate) fn call(&self, words: &[&str]) -> Result {
         Ok(self.read(words).map(drop)?)
     }

@@ -208,11 +208,11 @@ impl SourceFiles {
             || (is_listed(&suites, &source.suites) && is_listed(&components, &source.components));
 
         let is_trusted = source.option("trusted").is_some_and(|value| value.eq_ignore_ascii_case("yes"));
-        let keyring = keyring.filter(|keyring| source.option("signed-by") != Some(keyring));
+        let new_keyring = keyring.filter(|keyring| source.option("signed-by") != Some(keyring));
 
         // All fields but the URIs also apply to the other repositories of a stanza.
         if has_foreign_uri(source, desired)
-            && (!source.enabled || !has_suite || is_trusted || keyring.is_some())
+            && (!source.enabled || !has_suite || is_trusted || new_keyring.is_some())
         {
             return report_shared_stanza("repository-uri", path, source, report);
         }
@@ -256,7 +256,7 @@ impl SourceFiles {
             sources.set_option(source, "trusted", None);
         }
 
-        if let Some(keyring) = keyring {
+        if let Some(keyring) = new_keyring {
             let reason =
                 "only the repository's own key should be trusted for its packages, not every key apt has";
             let finding =

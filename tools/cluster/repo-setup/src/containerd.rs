@@ -94,6 +94,7 @@ impl Hold {
         let digits_after = |number: u32| {
             (0..10).filter(|digit| *digit > number).map(|digit| digit.to_string()).collect::<String>()
         };
+        // For 2.3, the patterns are `2.[456789]`, any minor version of two digits, and `[3456789]`.
         let versions = if minor < 10 {
             [format!("{major}.[{}]", digits_after(minor)), format!("{major}.[123456789][0123456789]")]
         } else {

@@ -161,12 +161,16 @@ impl<'a> Checker<'a> {
         let deepest = (0..=keys.len()).rev().find_map(|depth| Some((depth, section.get(&keys[..depth])?)));
         let (depth, node) = deepest.unwrap_or((0, section));
 
-        // Only `runc` is complete without the file that defines it.
+        // An imported file (index above 0) decides if it has the setting itself, if it defines the runtime that the
+        // setting belongs to, or in 1.x, where its section replaces ours. `runc` is built in, so it needs no
+        // definition.
         let is_own_runtime = matches!(keys[..depth], [_, "runtimes", name, ..] if name != "runc");
         if node.file > 0 && (depth == keys.len() || is_own_runtime || self.release.major < 2) {
             return Err(node);
         }
 
+        // Extend the deepest table that config.toml has, or else start at the plugin's section. A missing pause image
+        // always starts there, since its key depends on the config version.
         let is_pause_image = keys == images::SANDBOX_KEYS;
         let (mut path, rest) = if node.file == 0 && depth > 0 && (depth == keys.len() || !is_pause_image) {
             (node.keys(), &keys[depth..])

@@ -158,7 +158,7 @@ pub(crate) fn evaluate(
     }
 
     match final_report {
-        // Resolving a warning is not worth a failure.
+        // The file had only warnings, and the edits would add a failure, so they are dropped.
         Some(report) if failures(&evaluation.report).is_empty() && !failures(&report).is_empty() => {
             evaluation.config_text = original;
         }

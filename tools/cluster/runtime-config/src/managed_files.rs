@@ -71,6 +71,7 @@ pub(crate) fn check_mirrors(
             .fix(SECRETS_FIX);
     }
 
+    // Each path gets its desired text. One that keeps `None` is removed, if this command has written it.
     let mut files = BTreeMap::new();
     for name in machine.list_directory(directory) {
         files.extend([HOSTS_FILE, CA_FILE].map(|file| (format!("{directory}/{name}/{file}"), None)));

@@ -170,6 +170,7 @@ impl TomlText {
                 },
                 // Subtables of a table with a header may be defined anywhere in the file.
                 Some(Item::Table(table)) if !table.is_dotted() => {
+                    // The key goes into this table if it is its own, or if it continues a dotted key of the table.
                     let has_header = depth == 0 || !table.is_implicit();
                     if has_header && (depth < deepest || depth + 1 == path.len()) {
                         return self.end_of_table(table, &path[..depth], relative_key);

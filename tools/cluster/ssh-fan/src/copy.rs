@@ -102,13 +102,9 @@ impl FileCopy {
     fn outdated_files(&self, output: &str) -> Option<Vec<usize>> {
         let lines: Vec<_> = output.lines().collect();
         // Skip any banner that the login shell prints first.
-        let banner_lines = lines.len().checked_sub(self.files.len());
-        let lines = lines[banner_lines.unwrap_or_default()..].iter().copied();
-        let is_complete = banner_lines.is_some();
+        let banner_lines = lines.len().checked_sub(self.files.len())?;
+        let lines = lines[banner_lines..].iter().copied();
         let differs = |item: &SourceFile, line: &str| line != format!("{} {:o}", item.sha256, item.mode);
-        if !is_complete {
-            return None;
-        }
 
         let pairs = self.files.iter().zip(lines).enumerate();
         Some(pairs.filter(|(_, (item, line))| differs(item, line)).map(|(index, _)| index).collect())

@@ -129,6 +129,7 @@ impl SessionConfig<'_> {
             host: host.name.clone(),
             error,
             rc,
+            // A shell reports the end by signal N as status 128 + N.
             signal: rc.filter(|rc| (129..=192).contains(rc)).map(|rc| rc - 128),
             timed_out: error == Some(SshError::Timeout),
             unreachable: !has_run,

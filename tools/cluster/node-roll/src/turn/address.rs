@@ -57,6 +57,7 @@ impl Turn<'_> {
         if is_running { self.hand_over() } else { Ok(()) }
     }
 
+    /// Records the servers that an administrator has taken out in this haproxy, which forgets them when it restarts.
     fn record_foreign_states(&self, state: &Balancer) -> Result {
         let servers = state.backends.iter().flat_map(|(backend, servers)| {
             let name = |server: &String| ServerName { backend: backend.clone(), server: server.clone() };
@@ -69,6 +70,7 @@ impl Turn<'_> {
         })
     }
 
+    /// Sends a request that ends a balancer's connections, and prints the warnings in its reply.
     fn quiesce(&self, balancer: &str, request: BalancerRequest) -> Result {
         let warnings: Vec<String> = self.cluster.balancer(balancer, request)?;
         for warning in &warnings {

@@ -95,7 +95,8 @@ impl<'a> Turn<'a> {
             if stage != Stage::Preparing || self.put_back().is_err() {
                 return Err(self.explain(failure));
             }
-            // A new turn would take the stalled workload for one that was failing before, and evict its last replica.
+            // After a stall the host stays in the journal, with its baselines. A new turn would take the stalled
+            // workload for one that was failing before, and evict its last replica.
             if failure.code != STALLED {
                 let _ = self.end(false);
             }
@@ -127,8 +128,8 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// Refuses a machine that has neither the address of its entry, nor its name behind that address. A host that does
-    /// not answer fails at its step.
+    /// Refuses a login that leads to another machine. The machine must have an address of the host's entry or, if ssh
+    /// connects by that address, the entry's name. A host that does not answer passes here, and fails at its step.
     fn check_machine(&self) -> Result {
         let state = self.cluster.call::<HostState>(self.name, &Request::Host { timeout: Duration::ZERO });
         let Ok(HostState { hostname, addresses, .. }) = state else { return Ok(()) };

@@ -176,18 +176,18 @@ pub(super) fn check_snapshotter(checker: &mut Checker) {
             .iter()
             .any(|section| config.plugins.nonempty_string(&[section, key]).is_some())
     };
-    let is_built_in = if matches!(proxy_type, Some("snapshot" | "io.containerd.snapshotter.v1")) {
+    let is_proxy = matches!(proxy_type, Some("snapshot" | "io.containerd.snapshotter.v1"));
+    if is_proxy || matches!(name, "overlayfs" | "native") {
         return;
-    } else {
-        match name {
-            "overlayfs" | "native" => return,
-            "btrfs" | "zfs" => true,
-            "devmapper" => has_setting("pool_name"),
-            "aufs" => release.major < 2,
-            "blockfile" => release >= Release::new(1, 7) && has_setting("scratch_file"),
-            "erofs" => release >= Release::new(2, 1),
-            _ => false,
-        }
+    }
+
+    let is_built_in = match name {
+        "btrfs" | "zfs" => true,
+        "devmapper" => has_setting("pool_name"),
+        "aufs" => release.major < 2,
+        "blockfile" => release >= Release::new(1, 7) && has_setting("scratch_file"),
+        "erofs" => release >= Release::new(2, 1),
+        _ => false,
     };
 
     if is_built_in {

@@ -56,7 +56,7 @@ fn check_cri_enabled(checker: &mut Checker) {
         if release.major < 2 { &[GRPC_PLUGIN] } else { &[GRPC_PLUGIN, RUNTIME_PLUGIN, IMAGES_PLUGIN] };
     let mut entries: Vec<_> = plugins.iter().filter_map(|plugin| config.disabling_entry(plugin)).collect();
 
-    // With full names elsewhere, this one keeps containerd from starting.
+    // In a list that must have full names, the short name `cri` keeps containerd from starting.
     entries.extend(
         config
             .listed_plugins("disabled_plugins")
@@ -84,11 +84,10 @@ fn check_cri_enabled(checker: &mut Checker) {
 
     let of_release: &[&str] = if release < Release::new(1, 7) {
         &DEPENDENCIES_OF_1_6
+    } else if release >= Release::new(2, 3) {
+        &DEPENDENCIES_OF_2_3
     } else {
-        match release {
-            _ if release >= Release::new(2, 3) => &DEPENDENCIES_OF_2_3,
-            _ => &[],
-        }
+        &[]
     };
 
     let dependencies = DEPENDENCIES.iter().chain(of_release);
@@ -126,7 +125,8 @@ fn check_names(checker: &mut Checker) {
     names.extend(listed.filter(|(list, name)| !config.has_short_names(list) && !is_disabled_cri(list, name)));
 
     for (node, name) in names {
-        if if is_1 { !is_full_name(name) } else { !name.contains('.') } {
+        let is_accepted = if is_1 { is_full_name(name) } else { name.contains('.') };
+        if !is_accepted {
             let reason = format!("containerd does not start: {name} is not a full plugin name");
             checker
                 .fail("plugin-name", &reason, Some(node))

@@ -119,10 +119,12 @@ fn check_missing_version(checker: &mut Checker) {
     // Version 4 ignores these tables, which the others have.
     let has_server_tables =
         ["grpc", "ttrpc", "metrics", "debug"].iter().any(|key| document.get(&[key]).is_some());
-    let version = match () {
-        () if has_old_keys || (has_sections && !has_new_sections) => 2,
-        () if has_server_tables => newest.min(3),
-        () => newest,
+    let version = if has_old_keys || (has_sections && !has_new_sections) {
+        2
+    } else if has_server_tables {
+        newest.min(3)
+    } else {
+        newest
     };
 
     if has_ignored_cri_section(config) {
