@@ -141,6 +141,7 @@ impl Builder {
             }
         }
 
+        // The lists of source packages share the hash table, as keys without mentions.
         index.mentions.extend(index.sources.keys().map(|key| (key.clone(), Vec::new())));
         let bucket_count = index.mentions.len().max(1) as u64;
         let mut body = self.encode_hash_table(&mut index, bucket_count);

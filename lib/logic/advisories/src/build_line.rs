@@ -92,7 +92,8 @@ impl BuildLine {
         let is_pinned = own_series.is_some_and(|series| {
             series.starts_with(|c: char| c.is_ascii_digit()) && !is_in_series(installed, series)
         });
-        if !is_other_series && common_numbers > usize::from(is_pinned) { Some(common_numbers) } else { None }
+        let min_common_numbers = if is_pinned { 2 } else { 1 };
+        if !is_other_series && common_numbers >= min_common_numbers { Some(common_numbers) } else { None }
     }
 }
 

@@ -185,8 +185,8 @@ impl Database {
             }
         }
 
-        let name = (name, (name, version) == binary);
-        matches.extend(self.match_name(dataset, name, installed_version.as_ref(), package)?);
+        let is_binary = (name, version) == binary;
+        matches.extend(self.match_name(dataset, (name, is_binary), installed_version.as_ref(), package)?);
         matches.sort_by(|a, b| a.id.cmp(&b.id));
 
         let scheme = Scheme::for_package_type(package.kind);
@@ -202,6 +202,7 @@ impl Database {
     /// # Errors
     /// As [`Database::find_vulnerabilities`].
     pub fn find_not_affected(&self, package: &Package) -> Result<BTreeMap<String, NotAffectedReason>, Error> {
+        // Whatever affects version 0 but not the installed version has been fixed.
         let oldest_package = Package {
             version: "0".to_owned(),
             source_version: package.source_version.as_ref().map(|_| "0".to_owned()),

@@ -204,10 +204,16 @@ pub(crate) struct PackageEntry<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StoredRange<'a> {
     introduced: &'a str,
-    /// The [`RangeEnd`] variant: 0 is open, 1 fixed, 2 last affected, 3 limit.
+    /// The code of the [`RangeEnd`] variant.
     end_kind: u8,
     end: &'a str,
 }
+
+// The codes of the variants of `RangeEnd` in the file.
+const END_OPEN: u8 = 0;
+const END_FIXED: u8 = 1;
+const END_LAST_AFFECTED: u8 = 2;
+const END_LIMIT: u8 = 3;
 
 impl<'a> PackageEntry<'a> {
     pub(crate) fn read(reader: &mut Reader<'a>) -> Result<Self, DecodeError> {
@@ -300,7 +306,7 @@ impl<'a> PackageEntry<'a> {
 
     /// Whether `version` is in a range without an upper bound, and thus has no fix.
     fn is_unfixed(&self, scheme: Scheme, version: Option<&Version<'_>>) -> bool {
-        let mut open_ranges = self.ranges.iter().filter(|range| range.end_kind == 0);
+        let mut open_ranges = self.ranges.iter().filter(|range| range.end_kind == END_OPEN);
         open_ranges.any(|range| version.is_none_or(|version| range.contains(scheme, version)))
     }
 }
@@ -358,10 +364,10 @@ pub(crate) fn first_fixed_version(
 impl<'a> StoredRange<'a> {
     pub(crate) fn from_range(range: &'a VersionRange) -> Self {
         let (end_kind, end) = match &range.end {
-            RangeEnd::Open => (0, ""),
-            RangeEnd::Fixed(version) => (1, version.as_str()),
-            RangeEnd::LastAffected(version) => (2, version.as_str()),
-            RangeEnd::Limit(version) => (3, version.as_str()),
+            RangeEnd::Open => (END_OPEN, ""),
+            RangeEnd::Fixed(version) => (END_FIXED, version.as_str()),
+            RangeEnd::LastAffected(version) => (END_LAST_AFFECTED, version.as_str()),
+            RangeEnd::Limit(version) => (END_LIMIT, version.as_str()),
         };
         Self { introduced: &range.introduced, end_kind, end }
     }
@@ -369,16 +375,16 @@ impl<'a> StoredRange<'a> {
     fn decode(&self) -> VersionRange {
         let end = self.end.to_owned();
         let bound = match self.end_kind {
-            0 => RangeEnd::Open,
-            1 => RangeEnd::Fixed(end),
-            2 => RangeEnd::LastAffected(end),
+            END_OPEN => RangeEnd::Open,
+            END_FIXED => RangeEnd::Fixed(end),
+            END_LAST_AFFECTED => RangeEnd::LastAffected(end),
             _ => RangeEnd::Limit(end),
         };
         VersionRange { introduced: self.introduced.to_owned(), end: bound }
     }
 
     fn fixed_version(&self) -> Option<&'a str> {
-        if self.end_kind == 1 { Some(self.end) } else { None }
+        if self.end_kind == END_FIXED { Some(self.end) } else { None }
     }
 
     /// Whether the range contains a version. The builder has validated the bounds, so they parse.
@@ -388,8 +394,8 @@ impl<'a> StoredRange<'a> {
             self.introduced.is_empty() || order(self.introduced).is_some_and(Ordering::is_ge);
         is_above_start
             && match self.end_kind {
-                0 => true,
-                2 => order(self.end).is_some_and(Ordering::is_le),
+                END_OPEN => true,
+                END_LAST_AFFECTED => order(self.end).is_some_and(Ordering::is_le),
                 _ => order(self.end).is_some_and(Ordering::is_lt),
             }
     }

@@ -24,7 +24,7 @@ pub struct DesiredSettings {
     pub wireguard: Option<bool>,
 }
 
-/// Ends the two lines of a variable that `wireguard` has added.
+/// The comment at the end of the `value` line of a variable that `wireguard` has added.
 const WIREGUARD_MARK: &str = " # from cluster.cni.wireguard";
 const DEFAULT_AUTODETECT_METHOD: &str = "first-found";
 
@@ -153,6 +153,7 @@ pub fn edit_manifest(text: &str, desired: &DesiredSettings) -> Result<String, Er
     Err(Error::NotConverged("the manifest".into()))
 }
 
+/// Removes each variable that an earlier edit has added: its marked `value` line, and the `name` line before that.
 fn without_added_wireguard(text: &str) -> String {
     let mut lines: Vec<&str> = Vec::new();
     for line in text.split_inclusive('\n') {
@@ -164,6 +165,7 @@ fn without_added_wireguard(text: &str) -> String {
     lines.concat()
 }
 
+/// Whether an alias at or below `node` refers to this anchor. 0 stands for no anchor.
 fn has_alias(node: &Node, anchor: usize) -> bool {
     let mut children = node.entries().iter().map(|(_, value)| value).chain(node.items());
     anchor > 0

@@ -261,12 +261,14 @@ impl EnvVar<'_> {
     }
 }
 
+/// Parses `- name: NAME`. Returns the name and the rest of the line, such as a comment.
 fn parse_name_line(line: &str) -> Option<(String, String)> {
     let stream = Stream::parse(line).ok()?;
     let name = stream.documents.first()?.root.items().first()?.get("name")?;
     Some((name.text()?.to_owned(), line[name.range.end..].to_owned()))
 }
 
+/// Parses `value: VALUE`. Returns the value and the rest of the line, such as a comment.
 fn parse_value_line(line: &str) -> Option<(String, String)> {
     let stream = Stream::parse(line).ok()?;
     let value = stream.documents.first()?.root.get("value")?;

@@ -87,6 +87,7 @@ fn object<'a>(fields: impl Iterator<Item = (&'a String, &'a String)>) -> String 
     )
 }
 
+/// Returns a value as JSON, in one notation for all the ways in which stores return it.
 fn canonical(value: Value, column_type: &str, depth: usize) -> String {
     let text = value.text().unwrap_or_else(|| json_text(value).into());
     match (value, column_type) {
@@ -105,6 +106,7 @@ fn canonical(value: Value, column_type: &str, depth: usize) -> String {
             _ = ndjson::for_each_field(json.as_bytes(), |name, value| {
                 _ = fields.insert(name.decode().into_owned(), canonical(value, "json", depth + 1));
             });
+            // In a text column, an object with the field `b64` holds the bytes of the text.
             let undecoded = if column_type == "string" { fields.get("b64") } else { None };
             let bytes = undecoded
                 .and_then(|base64| data_encoding::BASE64.decode(base64.trim_matches('"').as_bytes()).ok());
@@ -112,6 +114,7 @@ fn canonical(value: Value, column_type: &str, depth: usize) -> String {
         }
         (_, "timestamp" | "local-timestamp" | "date") => canonical_time(&text),
         (_, "double") => {
+            // Adding zero turns -0 into 0.
             text.parse::<f64>().map_or_else(|_| quoted(&text), |float| (float + 0.0).to_string())
         }
         (Value::Number(digit @ ("0" | "1")), "bool") => (digit == "1").to_string(),
@@ -126,6 +129,7 @@ fn canonical(value: Value, column_type: &str, depth: usize) -> String {
     }
 }
 
+/// Returns a time or a date in RFC 3339. One outside the years 1 to 9999 becomes the nearer of those limits.
 fn canonical_time(text: &str) -> String {
     let [first, last] = [(1, 1, 1), (9999, 12, 31)]
         .map(|(year, month, day)| time::days_from_civil(year, month, day) * time::MICROS_PER_DAY);

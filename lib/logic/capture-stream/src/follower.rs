@@ -89,7 +89,8 @@ struct Topic {
     next_offset: i64,
     is_assigned: bool,
     is_at_eof: bool,
-    /// A position that the source has published, and an offset before which it must arrive.
+    /// A position that the source has published, and the end offset of the topic after that. If the table has not
+    /// reached the position when that offset is read, messages are missing.
     goal: Option<(Position, i64)>,
 }
 
@@ -157,7 +158,7 @@ impl Follower<'_> {
     fn run(&mut self) -> fault::Result<()> {
         let FollowOptions { is_bounded, stop, sink, .. } = *self.options;
         let commit_interval = Duration::from(sink.commit_interval());
-        let [mut committed_at, mut checked_at, mut planned_at] = [Instant::now(); 3];
+        let [mut committed_at, mut checked_at, mut heartbeat_at] = [Instant::now(); 3];
         self.add_tables()?;
 
         let mut consumer = self.open_consumer()?;
@@ -175,12 +176,12 @@ impl Follower<'_> {
                 self.needs_consumer = true;
             }
 
-            let is_planning = is_due(&mut planned_at, HEARTBEAT_INTERVAL);
+            let is_heartbeat_due = is_due(&mut heartbeat_at, HEARTBEAT_INTERVAL);
             if !is_bounded {
                 self.reader.refresh()?;
                 self.add_tables()?;
             }
-            if is_planning && !is_bounded {
+            if is_heartbeat_due && !is_bounded {
                 self.reopen_tables(is_due(
                     &mut checked_at,
                     MIN_CHECK_INTERVAL.max(commit_interval * COMMITS_PER_CHECK),
@@ -190,11 +191,11 @@ impl Follower<'_> {
             if self.needs_consumer {
                 consumer = self.open_consumer()?;
             }
-            if is_planning {
+            if is_heartbeat_due {
                 self.publish_offsets(&consumer);
                 self.report(false)?;
             }
-            if is_planning && !is_bounded {
+            if is_heartbeat_due && !is_bounded {
                 self.set_goals()?;
             }
         }
@@ -255,7 +256,7 @@ impl Follower<'_> {
     }
 
     fn open_table(&mut self, name: &str) -> fault::Result<()> {
-        // Its error would end the whole group. It is retried later.
+        // An error in reading the copy's state would abort the open group of commits, so the table is opened later.
         if self.is_in_group {
             return Ok(());
         }

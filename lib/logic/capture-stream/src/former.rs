@@ -50,6 +50,8 @@ impl FormerStep {
 }
 
 impl Stream<'_> {
+    /// Returns the name of the most recent state that this capture continues; `None` if it has a state topic of its
+    /// own.
     pub(crate) fn find_former_name(&self) -> fault::Result<Option<String>> {
         let topic = self.state_topic();
         match self.cluster.topic(&topic) {

@@ -102,6 +102,7 @@ impl ResultFollower<'_> {
 
                 copies.abort(self.table.unwrap_or(topic));
                 copies.check_connection()?;
+                // A bounded run returns its last error and warns of the earlier ones. Any other warns of new ones.
                 let unreported = if self.is_bounded {
                     failure.replace(error)
                 } else if is_new {
@@ -217,6 +218,7 @@ impl Table<'_, '_> {
         let next_offset = |state: &CopyState, partition: &TopicPartition| {
             state.offsets.get(&partition.partition).copied().unwrap_or_default()
         };
+        // The stored offsets are useless if the topic was created again, or no longer has one of them.
         stored.take_if(|state| {
             state.topic_id != topic_id
                 || partitions.iter().any(|it| !(starts[it]..=ends[it]).contains(&next_offset(state, it)))
@@ -238,10 +240,10 @@ impl Table<'_, '_> {
             *self.row_count += batch.message_count;
 
             let base = if batch.generation == generation { stored } else { None };
-            if base.is_none()
-                && (batch.generation > 0 && !batch.has_snapshot()
-                    || batch.generation == 0 && has_gap && has_table)
-            {
+            // Without a base, the batch replaces all rows, so it must not lack any that the table should keep.
+            let is_incomplete =
+                || if batch.generation > 0 { !batch.has_snapshot() } else { has_gap && has_table };
+            if base.is_none() && is_incomplete() {
                 if has_gap {
                     return Err(self.needs_rebuild("messages have expired before they were read"));
                 }

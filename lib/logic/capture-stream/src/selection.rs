@@ -117,6 +117,7 @@ fn is_shadow_of(shadow: &Relation, origin: &Relation) -> bool {
     if shadow.schema == REPACK_SCHEMA {
         return name.rsplit_once('_').is_some_and(|(_, oid)| oid == origin.id);
     }
+    // A name of PostgreSQL's maximum length may have only the start of the origin's.
     let is_cut = name.len() >= 63 && name.contains(&format!("_{:.32}", origin.local_name));
     shadow != origin
         && shadow.schema == origin.schema
@@ -240,7 +241,8 @@ impl<'a, 'r> Resolver<'a, 'r> {
         }
     }
 
-    /// Withholds a relation that an exclusion or an entry of `rules` may mean, unless the document has decided it by name.
+    /// Withholds a relation that an exclusion or an entry of `rules` may mean, unless the document has decided it by
+    /// name. Returns whether it is withheld.
     fn doubt(&mut self, relation: &'r Relation, entry: &str, reason: &str) -> bool {
         let capture = self.selection.capture;
         let name = &relation.name;

@@ -340,6 +340,8 @@ impl StateReader {
         self.read_until(0, Duration::ZERO)
     }
 
+    /// Reads at least up to the offset `end`, and then what else has arrived. Fails if no message comes for `timeout`
+    /// before that offset.
     fn read_until(&mut self, end: i64, timeout: Duration) -> fault::Result<()> {
         let mut latest = BTreeMap::new();
         let mut next_offset = 0;

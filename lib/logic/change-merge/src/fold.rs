@@ -118,6 +118,7 @@ struct Entry<K> {
 /// The keys of a run of changes, with their versions and rows so far.
 pub(crate) struct Fold<'a, K> {
     entries: HashMap<K, Box<Entry<K>>>,
+    /// The version that the last truncate gave to all keys.
     floor: &'a Version,
     latest: &'a Position,
     /// A snapshot that this run is the first to see, unless it is the target's first.
@@ -146,6 +147,8 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         Self { entries, floor: &state.floor, latest: &state.latest, new_snapshot, blocked_keys }
     }
 
+    /// Applies a change unless its key has a later one: builds the new row, deletes the old key of a key change, and
+    /// then sets the new key.
     pub(crate) fn apply(&mut self, change: &Change<K>) -> Outcome {
         let mut age = self.age(change, &change.key);
         let has_row = self.has_row(&change.key);
@@ -226,6 +229,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         entries.into_iter().map(write).collect()
     }
 
+    /// Compares a change with the version of `key` and with the last truncate. A tie with the truncate does not count.
     fn age(&self, change: &Change<K>, key: &K) -> Age {
         let age = self
             .entries
@@ -314,7 +318,8 @@ impl<K: PartialEq> Entry<K> {
         Some(Box::new(Copied { change: source.clone(), columns: change.unchanged.clone() }))
     }
 
-    /// Applies a delete to the one of two rows that it describes. Returns false if the key has only one.
+    /// Applies a delete to a key that has two rows (see `displaced`), and keeps the row that the delete does not
+    /// describe. Returns false if the key has only one row, or the change is no delete in the same transaction.
     fn delete_one_of_two(&mut self, change: &Change<K>) -> bool {
         let (Some(displaced), Row::New(row)) = (self.displaced.take(), &self.row) else { return false };
         let is_same_transaction =

@@ -283,9 +283,13 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         records.retain(|record| {
             let delete =
                 record.as_change().filter(|change| change.after.is_none() && change.position.has_offset());
-            let half = delete
-                .filter(|change| halves.contains(&(Some(change.key.clone()), change.position.to_string())));
-            half.map(|change| self.counts(change.line.input).deleted += 1).is_none()
+            let Some(delete) = delete else { return true };
+
+            let is_half = halves.contains(&(Some(delete.key.clone()), delete.position.to_string()));
+            if is_half {
+                self.counts(delete.line.input).deleted += 1;
+            }
+            !is_half
         });
         records
     }
@@ -311,7 +315,8 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             let outcomes: Vec<_> = changes.iter().map(|change| fold.apply(change)).collect();
             let writes = fold.into_writes();
 
-            // A run that ends at a rejection must leave the evidence, so that the next one ends there too.
+            // Reject before writing. A rejection may end the run, and the next run can repeat it only if the stored
+            // versions are unchanged.
             for ((change, outcome), is_rejected) in changes.iter().zip(&outcomes).zip(&mut is_rejected) {
                 if let Some(error) = rejection(outcome)
                     && !*is_rejected

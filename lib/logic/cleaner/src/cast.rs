@@ -38,6 +38,7 @@ fn split_canonical(raw: &str) -> Option<(&str, &str)> {
     let unsigned = raw.trim_prefix('-');
     let (integer, fraction) =
         unsigned.split_once('.').map_or((unsigned, None), |(integer, fraction)| (integer, Some(fraction)));
+    // A negative number that starts with 0 may be -0, so it takes the slow path.
     let min_first_digit = if unsigned.len() < raw.len() { b'1' } else { b'0' };
     let is_canonical = is_digits(integer)
         && fraction.is_none_or(is_digits)
@@ -48,6 +49,7 @@ fn split_canonical(raw: &str) -> Option<(&str, &str)> {
 }
 
 fn cast_int(json: &str, kind: JsonKind, raw: &str) -> Result<Option<String>, String> {
+    // Up to 18 digits always fit into an `i64`.
     if split_canonical(raw).is_some_and(|(integer, fraction)| fraction.is_empty() && integer.len() < 19) {
         return Ok(if raw == json { None } else { Some(raw.to_owned()) });
     }

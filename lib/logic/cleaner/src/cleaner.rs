@@ -339,7 +339,8 @@ impl Cleaner {
         self.steps.iter().any(Step::changes_values)
     }
 
-    /// Returns the first such rule whose field all rows so far have lacked, unless it seems just optional.
+    /// Returns the first `mask`, `hash` or `drop` whose field all rows so far have lacked, unless it seems just
+    /// optional.
     pub(crate) fn unmatched_mask(&self) -> Option<(&'static str, &MaskGuard)> {
         self.guards().find(|(_, guard)| guard.is_likely_wrong(!self.is_plain_stream))
     }
@@ -391,11 +392,12 @@ impl Cleaner {
 
     /// `outer` is the message whose value the record is. The record of a tombstone is the message too.
     fn clean_record(&mut self, record: &mut Row, outer: Option<&mut Row>) -> Result<Verdict, Violation> {
-        let is_beyond_rules = outer.is_some() && record.is_tombstone();
+        // The rules name the fields of a message's value, and this message has none.
+        let lacks_value = outer.is_some() && record.is_tombstone();
         let format =
             ChangeFormat::detect(record).filter(|format| !(format.is_tombstone() && self.is_plain_stream));
         let change = format.and_then(|format| Change::unwrap_envelope(record, format));
-        if !is_beyond_rules {
+        if !lacks_value {
             self.is_plain_stream = change.is_none();
         }
         if let Some(change) = &change {
@@ -429,7 +431,10 @@ impl Cleaner {
         verdict
     }
 
-    /// `is_value` tells that the rules do not see the message that has the `parts`.
+    /// Applies each step to the record and to `parts`, the key and headers of its message. A step sees either the rows
+    /// of a change record, or the whole record.
+    ///
+    /// With `is_value`, the record is only the value of that message, so the rules cannot name its key or headers.
     fn apply_steps(
         &mut self,
         record: &mut Row,
@@ -585,6 +590,8 @@ fn is_not_kept(step: &Step, later: &Step) -> bool {
     }
 }
 
+/// For a step that hides `after.COLUMN`, returns one that hides that column of the old row in the same way. Returns
+/// `None` for any other step, and if a rule hides `before.COLUMN` already.
 fn mirror_step(step: &Step, steps: &[Step]) -> fault::Result<Option<Step>> {
     let Some(column) = step.paths.first().and_then(|path| column_in("after", path)) else { return Ok(None) };
     let mut hiding_steps = steps.iter().filter(|step| hides_fields(step));

@@ -71,7 +71,7 @@ impl<'a> ColumnTrace<'a> {
             let is_meant = |column: &&str| {
                 let is_renamed = former.type_of(name).is_some() && former.type_of(column).is_none();
                 let is_related = is_part(name, column) && !column.ends_with("id");
-                // A slash confirms a name.
+                // A field that is written as a JSON Pointer may be rare, so only a similar name casts doubt on it.
                 is_similar_name(name, column) || !path.is_rare() && (is_related || is_renamed)
             };
 

@@ -169,6 +169,7 @@ impl DedupeState {
         self.position.is_some_and(Position::starts_snapshot)
     }
 
+    /// Returns the form in which a key is remembered: with the ID of its snapshot, and as a digest if keys are stored.
     fn identify(&self, mut key: String) -> String {
         if let Some(position) = self.position {
             key.push_str(&position.snapshot.to_string());

@@ -83,6 +83,7 @@ fn is_identifier_char(c: char) -> bool {
 /// Returns the characters outside of strings, brackets and `if … end`, with their positions.
 fn top_level_chars(text: &str) -> Vec<(usize, char)> {
     let mut positions = Vec::new();
+    // The first character of each open construct; `i` stands for `if`.
     let mut open_delimiters = Vec::new();
     let mut chars = text.char_indices();
     while let Some((index, c)) = chars.next() {

@@ -120,7 +120,8 @@ impl KeyGuard {
             || key.values.iter().any(|value| value.is_guess && value.has_changed())
     }
 
-    /// Returns why the record cannot reach its row, if so.
+    /// Returns why the record cannot reach its row, if so. Also notes a warning, remembers masked keys, and removes the
+    /// key of a plain row if it would stand for several rows.
     fn check_identity(
         &mut self,
         key: &mut MessagePart,

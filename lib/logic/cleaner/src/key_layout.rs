@@ -112,6 +112,7 @@ impl KeyLayout {
 
     /// Returns the columns that such a text has repeated before; `None` if nothing is known about it.
     pub(crate) fn recall(&self, slot: &Slot) -> Option<Vec<Source>> {
+        // The learned columns come first, then the declared one. An empty list means that the text repeats no column.
         let learned = self.sources.get(&slot.id);
         let declared = || slot.declared.map(|names| vec![Source::whole(names)]);
         learned

@@ -1,4 +1,7 @@
 //! Passes the marks of snapshots, and the header that names the columns, through the rules.
+//!
+//! The marks are a header with a message's position in its snapshot. A *bare mark* is a message without a value that
+//! only carries such headers. It stands in for a message that the rules leave out.
 
 use pipeline::clean::Rule;
 use serde_json::Value;

@@ -107,6 +107,8 @@ impl MessageParts {
         }
 
         let tombstone_depth = self.tombstone_depth;
+        // Returns how many names of a column's path lead to the row that the step sees; `None` if the column is outside
+        // that row. A tombstone has no row, so the depth is inferred from the paths.
         let depth = |step: &Step, names: &[String]| match tombstone_depth {
             Some(_)
                 if row_path.is_empty() && step.paths.iter().any(|path| path.top_level_name() == names[0]) =>
@@ -151,11 +153,10 @@ fn plain_row(record: &Row) -> Option<(Vec<String>, Row<'static>)> {
     let is_wrapper = record.fields.len() == 2 && record.field("schema").is_some();
     let name = if record.is_message() {
         "value"
-    } else {
-        if !is_wrapper {
-            return None;
-        }
+    } else if is_wrapper {
         "payload"
+    } else {
+        return None;
     };
     let row = Row::parse(record.field(name)?.as_bytes()).ok()?.into_owned();
     let (path, row) = plain_row(&row).unwrap_or((Vec::new(), row));

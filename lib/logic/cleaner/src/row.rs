@@ -143,12 +143,15 @@ impl<'a> Row<'a> {
         self.fields.retain_mut(|field| {
             let mut matching_paths =
                 paths.iter().filter(|path| path.top_level_name() == field.name).peekable();
-            if matching_paths.peek().is_none_or(|path| path.nested_names().is_empty()) {
-                return matching_paths.peek().is_some();
+            let Some(first_path) = matching_paths.peek() else { return false };
+            if first_path.nested_names().is_empty() {
+                return true;
             }
+
             let subpaths: Vec<_> = matching_paths.map(FieldPath::nested_names).collect();
-            let remaining_json = nested_json::retain(&field.json, &subpaths);
-            remaining_json.map(|remaining_json| field.json = Cow::Owned(remaining_json)).is_some()
+            let Some(remaining_json) = nested_json::retain(&field.json, &subpaths) else { return false };
+            field.json = Cow::Owned(remaining_json);
+            true
         });
     }
 

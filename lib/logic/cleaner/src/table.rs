@@ -133,7 +133,8 @@ impl TableCleaner {
     }
 }
 
-/// The rules see a null of JSON as null, and follow it only in a change record.
+/// Cleans a batch. Only a change record can tell a null of JSON from that of SQL, so rows that mark such nulls go
+/// through the rules as change records, and are marked again afterwards.
 fn clean_batch(cleaner: &mut LineCleaner, batch: &[u8]) -> fault::Result<Cleaned> {
     if !json_null::has_mark(batch) {
         return clean_lines(cleaner, batch);

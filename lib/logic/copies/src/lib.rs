@@ -174,6 +174,7 @@ pub fn dump(document: &str, step: &str, stop: &StopSignal, on_row: OnRow) -> fau
     }
     match child.wait().context(&context)?.code() {
         Some(0) => Ok(()),
+        // Status 2 reports invalid input, which a retry does not resolve.
         Some(2) => Err(Error::invalid(context, "it has failed")),
         _ => Err(Error::unavailable(context, "it has failed")),
     }

@@ -60,6 +60,10 @@ pub enum Change<'a> {
 pub type Rejected = Vec<(usize, RowError)>;
 
 /// The tables of a sink, by their topics. Readers see nothing before [`Copies::commit`].
+///
+/// A table is first opened with `state`. A snapshot is `begin_snapshot`, any number of `append_rows`, and `commit`. A
+/// batch of changes is `apply` and `commit`. After an error, `abort` discards the table's work, and `check_connection`
+/// decides whether the other tables go on.
 #[expect(clippy::missing_errors_doc, reason = "any error stops that table for a while")]
 pub trait Copies {
     /// Fails if the whole store is unavailable, which ends the run.

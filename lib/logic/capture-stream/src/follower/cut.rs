@@ -59,6 +59,7 @@ impl Follower<'_> {
         self.topics.iter().filter_map(|(name, topic)| cut.positions_of(name, topic)).any(is_selected)
     }
 
+    /// Whether a table has been written beyond the cut, so that the cut can no longer be committed exactly.
     fn is_overrun(&self, cut: &Cut) -> bool {
         self.any_table(cut, |[_, written, wanted]| written > wanted)
     }

@@ -12,8 +12,9 @@ pub(super) type KeepRejects<'a> = &'a mut dyn FnMut(&str, Vec<Reject>) -> fault:
 #[derive(Default)]
 pub(super) struct Table {
     topic: String,
-    /// The copy's state, and what it will be with all messages that were taken.
+    /// The state that the copy has committed.
     pub(super) stored: Option<CopyState>,
+    /// The state that it will have once all messages that were taken are committed.
     taken: Option<CopyState>,
     pub(super) is_in_snapshot: bool,
     /// The offsets and values of the messages that the copy has not got yet.
@@ -143,6 +144,7 @@ impl Table {
             return Ok(());
         }
 
+        // `flush` commits `taken`, so that is set back to the cut, and restored afterwards.
         let later = self.pending.split_off(self.pending.len() - later_count);
         let last_position = std::mem::replace(&mut taken.position, cut);
         let next_offset = std::mem::replace(&mut taken.offset, later[0].0);

@@ -77,6 +77,7 @@ impl<'a> Steps<'a> {
 
             findings.extend(match (earlier, step.identity) {
                 _ if !is_arrival => None,
+                // Two arrivals without a departure between them collide, unless they are the same row.
                 (Some(earlier), Some(_)) => {
                     if earlier.identity == step.identity {
                         None
@@ -88,6 +89,7 @@ impl<'a> Steps<'a> {
                     let is_repeat = earlier.kind == step.kind && earlier.position == step.position;
                     if is_change && !is_repeat { Some(Finding::Collision(step)) } else { None }
                 }
+                // No arrival precedes this one, so it can only collide with the stored row.
                 (None, _) if !meets_stored_row => None,
                 (None, Some(_)) => {
                     if is_change || is_same_snapshot {

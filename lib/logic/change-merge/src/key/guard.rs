@@ -247,6 +247,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
                 self.check_message_keys(&queue, position, target)?;
             }
 
+            // One round handles the entries up to the first one that is looked up by other columns.
             let mut lookups = queue.iter().enumerate().filter(|(_, entry)| !entry.lookup_columns.is_empty());
             let columns = lookups.next().map_or_default(|(_, entry)| entry.lookup_columns.clone());
             let other = lookups.find(|(_, entry)| entry.lookup_columns != columns);
@@ -268,7 +269,8 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         Ok(())
     }
 
-    /// Refuses a change that shows a new key of the source. Debezium then no longer tells the old values of ours.
+    /// Refuses a change that shows a new key of the source. Debezium then no longer sends the old values of the
+    /// target's key.
     fn check_message_keys<T: KeyLookup<Key = K>>(
         &self,
         entries: &[Entry<K>],
@@ -375,6 +377,7 @@ fn find_old_keys<T: KeyLookup>(
         [old_row, after.as_ref()].map(|row| row_identity(row?, columns))
     };
     let identities: Vec<_> = entries.iter().map(identities).collect();
+    // The target is queried only for the old rows that no earlier entry has named or written.
     let mut seen = HashSet::new();
     let mut wanted = Vec::new();
     for (entry, [old, new]) in entries.iter().zip(&identities) {
@@ -389,6 +392,7 @@ fn find_old_keys<T: KeyLookup>(
         rows.entry(identity).or_default().push(key);
     }
 
+    // Replay the entries, so that both maps show the rows as they are when each entry is applied.
     for (entry, [old, new]) in entries.iter_mut().zip(identities) {
         if let Some(old) = old {
             let candidates = rows.entry(old.clone()).or_default();
