@@ -18,11 +18,39 @@ pub struct RowRange<'a> {
     pub bounds: [Option<String>; 2],
 }
 
-fn to_literal(text: &str) -> Option<Literal> {
-    text.parse()
-        .ok()
-        .map(Literal::Long)
-        .or_else(|| Some(Literal::Bytes(uuid::Uuid::try_parse(text).ok()?.as_bytes().to_vec())))
+/// A value of the column of a [`RowRange`], in whichever type the table stores it.
+#[derive(PartialEq, PartialOrd)]
+enum RangeValue {
+    Integer(i128),
+    Uuid(uuid::Uuid),
+}
+
+impl RangeValue {
+    fn parse(text: &str) -> Option<Self> {
+        match text.parse() {
+            Ok(number) => Some(Self::Integer(number)),
+            Err(_) => uuid::Uuid::try_parse(text).ok().map(Self::Uuid),
+        }
+    }
+
+    /// Returns `None` for the bounds of a text column, which do not sort like the values that they stand for.
+    fn of_bound(bound: &Literal, field_type: &Type) -> Option<Self> {
+        match (bound, field_type) {
+            (Literal::Long(number), _) => Some(Self::Integer((*number).into())),
+            (Literal::Decimal(number), Type::Decimal { scale: 0, .. }) => Some(Self::Integer(*number)),
+            (Literal::Text(text), Type::Uuid) => Self::parse(text),
+            _ => None,
+        }
+    }
+
+    fn of_cell(cell: &Cell, field_type: &Type) -> Option<Self> {
+        match (cell, field_type) {
+            (Cell::Int(number), _) => Some(Self::Integer((*number).into())),
+            (Cell::Decimal(number), Type::Decimal { scale: 0, .. }) => Some(Self::Integer(*number)),
+            (Cell::Text(text), _) => Self::parse(text),
+            _ => None,
+        }
+    }
 }
 
 impl Table {
@@ -44,20 +72,15 @@ impl Table {
         let fields = self.readable_schema()?.fields;
         let mut row = Vec::new();
         let index = range.and_then(|range| fields.iter().position(|field| field.name == range.column));
-        let [after, until] =
-            range.map_or_default(|range| range.bounds.each_ref().map(|text| to_literal(text.as_ref()?)));
-        let is_outside = |lower: &Literal, upper: &Literal| {
+        let [after, until] = range
+            .map_or_default(|range| range.bounds.each_ref().map(|text| RangeValue::parse(text.as_ref()?)));
+        let is_outside = |lower: &RangeValue, upper: &RangeValue| {
             after.as_ref().is_some_and(|after| upper <= after)
                 || until.as_ref().is_some_and(|until| lower > until)
         };
-        let has_uuids = index.is_some_and(|index| fields[index].field_type == Type::Uuid);
-        let excludes_bounds = |lower: &Literal, upper: &Literal| match (lower, upper) {
-            // Only a UUID's text sorts like the value that it stands for.
-            (Literal::Text(lower), Literal::Text(upper)) => {
-                let bounds = to_literal(lower).zip(to_literal(upper));
-                has_uuids && bounds.is_some_and(|(lower, upper)| is_outside(&lower, &upper))
-            }
-            _ => is_outside(lower, upper),
+        let excludes_bounds = |lower: &Literal, upper: &Literal| {
+            let value_of = |bound| RangeValue::of_bound(bound, &fields[index?].field_type);
+            value_of(lower).zip(value_of(upper)).is_some_and(|(lower, upper)| is_outside(&lower, &upper))
         };
 
         for scan in files {
@@ -82,11 +105,8 @@ impl Table {
                 reader.candidate_rows(index.and_then(|index| columns[index]), excludes_bounds)?;
 
             let write_row = |position, cells: &mut [Cell<'static>]| {
-                let value = index.and_then(|index| match &cells[index] {
-                    Cell::Int(number) => Some(Literal::Long(*number)),
-                    Cell::Text(text) => to_literal(text),
-                    _ => None,
-                });
+                let value =
+                    index.and_then(|index| RangeValue::of_cell(&cells[index], &fields[index].field_type));
                 if value.is_some_and(|value| is_outside(&value, &value))
                     || scan.deleted_rows.binary_search(&position).is_ok()
                 {

@@ -185,7 +185,12 @@ fn a_lookup_finds_the_version_of_its_own_row() {
 #[test]
 fn a_range_has_exactly_its_rows() {
     let uuid_as_text = KeyType { logical_type: None, ..UUID };
-    for key_type in [LONG, UUID, uuid_as_text] {
+    let beyond_long = KeyType {
+        column_type: "decimal(20,0)",
+        logical_type: None,
+        value: |n| (u64::MAX - ROWS + n).to_string(),
+    };
+    for key_type in [LONG, UUID, uuid_as_text, beyond_long] {
         let lake = key_type.table(&["id"], 0..4 * PAGE);
         let bound = |number| Some((key_type.value)(number).replace('"', ""));
         let range = RowRange { column: "id", bounds: [bound(PAGE - 2), bound(2 * PAGE)] };
