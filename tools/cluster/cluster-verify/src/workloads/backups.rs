@@ -85,7 +85,8 @@ pub(super) fn note_claims_without_store(claims: &[&Metadata]) -> Option<Finding>
 pub(super) fn check(claim: &Metadata, reports: &Reports, max_age: Duration, clock: Clock) -> Finding {
     let target = claim.target("pvc");
     let age_of = |seconds| {
-        clock.0.duration_since(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)).unwrap_or_default()
+        let now = clock.0.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        now.saturating_sub(Duration::from_secs(seconds))
     };
     let attempt = reports.attempts.get(&claim.uid);
     let age = attempt.and_then(|attempt| attempt.saved_at).map(age_of);
