@@ -102,10 +102,12 @@ pub enum Input<'a> {
 #[derive(Clone, Debug)]
 pub(crate) enum Accumulator {
     Count(u64),
+    /// The sum and the number of values.
     Sum(Decimal, u64),
     Min(Option<Decimal>),
     Max(Option<Decimal>),
     Average(Decimal, u64),
+    /// The event's time, and its value as JSON text.
     First(Option<(i64, Box<str>)>),
     Last(Option<(i64, Box<str>)>),
     Distinct(Box<DistinctCounter>),

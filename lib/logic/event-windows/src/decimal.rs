@@ -128,6 +128,7 @@ impl FromStr for Decimal {
 /// Parses the common case quickly: at most 18 digits on each side of the point, and no exponent.
 #[inline(always)]
 fn parse_short(digits: &[u8]) -> Option<Decimal> {
+    // Element `n` converts `n` digits after the point to units of 10^-24.
     const FRACTION_SCALES: [i128; 19] = {
         let mut scales = [FRACTION_SCALE; 19];
         let mut i = 1;
@@ -181,9 +182,13 @@ fn parse_word(text: &[u8]) -> Option<(u64, u64)> {
     const ONES: u64 = 0x0101_0101_0101_0101;
 
     let bits = 8 * u32::try_from(text.len()).ok().filter(|length| *length <= 8)?;
+    // Load the text into one word, first byte lowest, from two halves that may overlap. The XOR with `0` in ASCII
+    // turns each digit into its value.
     let half = |bytes: &[u8; 4]| u64::from(u32::from_le_bytes(*bytes) ^ 0x3030_3030);
     let word = half(text.first_chunk()?) | half(text.last_chunk()?) << (bits - 32);
+    // Sets the high bit of each byte above 9.
     let non_digits = |word: u64| (word | word.wrapping_add(0x76 * ONES)) & (0x80 * ONES);
+    // The bit offset of the first byte that is not a digit, or else of the end of the text.
     let point = (non_digits(word).trailing_zeros() & !7).min(bits);
     let fraction = word.unbounded_shr(point + 8);
     let has_point = word.unbounded_shr(point) & 0xff == u64::from(b'.' ^ b'0') && point + 8 < bits;

@@ -64,7 +64,7 @@ impl DistinctCounter {
         }
     }
 
-    /// Adds the values of another set, in a time that follows the smaller one.
+    /// Adds the values of another set, in time proportional to the smaller set if both hold digests.
     pub(crate) fn merge(&mut self, other: Self) {
         match (&mut *self, other) {
             (Self::Digests(digests), Self::Digests(mut others)) => {

@@ -481,7 +481,8 @@ impl Engine {
         let mut reader = Reader(saved);
         let mut fingerprint = Writer::default();
         plan.save(&mut fingerprint);
-        if reader.read_bytes()? != &fingerprint.0[8..] {
+        // `read_bytes` leaves out the length that precedes the saved text.
+        if reader.read_bytes()? != &fingerprint.0[size_of::<u64>()..] {
             return Err(RestoreError::PlanMismatch);
         }
 
@@ -534,6 +535,7 @@ impl Engine {
         let values = values.into_iter();
         let mut start = self.assigner.latest_start_cached(time_us);
         let assigner = &self.assigner;
+        // Go from the event's latest window to earlier ones, until one ends before the event or is closed.
         let mut outcome = EventOutcome::Late;
         loop {
             let end = assigner.end(start);

@@ -124,6 +124,7 @@ impl Plan {
     /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), PlanError> {
         const CENTURY_US: i64 = 36_525 * 86_400_000_000;
+        const MAX_WINDOWS_PER_EVENT: i64 = 1000;
 
         let (size, hop) = match self.windows {
             Windows::Hopping { size_us, hop_us } => (size_us, hop_us),
@@ -131,19 +132,22 @@ impl Plan {
         };
         let is_session = matches!(self.windows, Windows::Session { .. });
 
-        match () {
-            () if size <= 0 || hop <= 0 => Err(PlanError::EmptyWindow),
-            () if self.watermark_delay_us < 0 || self.lateness_us < 0 => Err(PlanError::NegativeDuration),
-            () if [size, self.watermark_delay_us, self.lateness_us]
-                .iter()
-                .any(|length| *length > CENTURY_US) =>
-            {
-                Err(PlanError::DurationTooLong)
-            }
-            () if hop > size => Err(PlanError::GapsBetweenWindows),
-            () if size / hop > 1000 => Err(PlanError::TooManyWindows),
-            () if is_session && self.emit != Emit::Final => Err(PlanError::SessionUpdates),
-            () => Ok(()),
+        let durations = [size, self.watermark_delay_us, self.lateness_us];
+
+        if size <= 0 || hop <= 0 {
+            Err(PlanError::EmptyWindow)
+        } else if self.watermark_delay_us < 0 || self.lateness_us < 0 {
+            Err(PlanError::NegativeDuration)
+        } else if durations.iter().any(|length| *length > CENTURY_US) {
+            Err(PlanError::DurationTooLong)
+        } else if hop > size {
+            Err(PlanError::GapsBetweenWindows)
+        } else if size / hop > MAX_WINDOWS_PER_EVENT {
+            Err(PlanError::TooManyWindows)
+        } else if is_session && self.emit != Emit::Final {
+            Err(PlanError::SessionUpdates)
+        } else {
+            Ok(())
         }
     }
 

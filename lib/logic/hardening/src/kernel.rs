@@ -135,7 +135,8 @@ pub fn built_in_defaults<F: Files + ?Sized>(system: &F, key: &str) -> Result<Vec
         let (line, text) = match setting {
             Some((line, "y")) => (line, if_enabled),
             Some((line, "is not set" | "n")) => (line, if_disabled),
-            Some(number) => number,
+            // The option is a number, which is the parameter's value.
+            Some(numeric_setting) => numeric_setting,
             None => (1, if_disabled),
         };
         defaults.push(ConfigValue { text: text.to_owned(), file, line });
@@ -151,7 +152,8 @@ pub fn find_module_block<F: Files + ?Sized>(
     system: &F,
     name: &str,
 ) -> Result<Option<(String, u32)>, F::Error> {
-    let mut first_install = None;
+    let mut has_install = false;
+    let mut block = None;
     for path in system.drop_ins(&MODPROBE_DIRECTORIES, ".conf") {
         let modprobe_conf = system.read_text(&path)?.unwrap_or_default();
         for (number, line) in (1..).zip(modprobe_conf.lines()) {
@@ -164,15 +166,18 @@ pub fn find_module_block<F: Files + ?Sized>(
                 return Ok(None);
             }
 
-            if *command == "install" && first_install.is_none() {
+            if *command == "install" && !has_install {
+                has_install = true;
                 let is_blocking = matches!(program.rsplit('/').next(), Some("true" | "false"))
                     && !arguments.iter().any(|word| word.contains("modprobe") || word.contains("insmod"));
-                first_install = Some(is_blocking.then(|| (path.clone(), number)));
+                if is_blocking {
+                    block = Some((path.clone(), number));
+                }
             }
         }
     }
 
-    Ok(first_install.flatten())
+    Ok(block)
 }
 
 #[cfg(test)]

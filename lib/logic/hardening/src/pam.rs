@@ -141,6 +141,7 @@ fn expand<F: Files + ?Sized>(
 ) -> Result<Vec<Entry>, F::Error> {
     let mut entries = Vec::new();
     let mut visited = BTreeSet::new();
+    // `pending` is a stack, so the rules of a file are pushed last to first.
     let mut read_reversed = |name: &str| {
         let Some(path) = find_file(system, name).filter(|path| visited.insert(path.clone())) else {
             return Ok(Vec::new());

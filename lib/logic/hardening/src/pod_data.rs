@@ -71,6 +71,7 @@ const SYSTEM_TREES: [&str; 13] = [
     "/usr",
     "/var/spool",
 ];
+/// Directories that the host uses too. Only their subdirectories can belong to pods. The empty path is `/`.
 const SHARED_DIRECTORIES: [&str; 10] =
     ["", "/home", "/opt", "/run", "/tmp", "/var", "/var/lib", "/var/log", "/var/run", "/var/tmp"];
 
@@ -149,6 +150,11 @@ impl PodData {
 
     /// Lists the directories that are, or will be, bind-mounted onto or into a store.
     fn bind_sources<F: Files + ?Sized>(&self, system: &F) -> Vec<String> {
+        // The positions in each element of `mounts`.
+        const DEVICE: usize = 0;
+        const ROOT: usize = 1;
+        const MOUNT_POINT: usize = 2;
+
         let read_file = |path| system.read_text(path).ok().flatten().unwrap_or_default();
         let lossy_string = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let mut binds: Vec<(String, String)> = Fstab::new(read_file("/etc/fstab"))
@@ -171,15 +177,17 @@ impl PodData {
 
         let relative_to =
             |path: &str, directory: &str| path[directory.trim_end_matches('/').len()..].to_owned();
+        // A mount is a bind of another mount of the same device if its root lies within the other's root.
         for mount in &mounts {
             let origins = mounts.iter().filter(|other| {
-                other[0] == mount[0] && other[2] != mount[2] && is_within(&mount[1], &other[1])
+                other[DEVICE] == mount[DEVICE]
+                    && other[MOUNT_POINT] != mount[MOUNT_POINT]
+                    && is_within(&mount[ROOT], &other[ROOT])
             });
             binds.extend(origins.map(|origin| {
-                (
-                    origin[2].trim_end_matches('/').to_owned() + &relative_to(&mount[1], &origin[1]),
-                    mount[2].clone(),
-                )
+                let subdirectory = relative_to(&mount[ROOT], &origin[ROOT]);
+                let source = origin[MOUNT_POINT].trim_end_matches('/').to_owned() + &subdirectory;
+                (source, mount[MOUNT_POINT].clone())
             }));
         }
 

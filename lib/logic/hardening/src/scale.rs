@@ -3,6 +3,8 @@
 use cluster_records::AcceptedValues;
 use conf::sshd;
 
+/// The words for true, and those for false. A required value counts as a boolean only if it is one of the first three
+/// in its row, so that `1` and `0` stay numbers.
 const BOOLEAN_SPELLINGS: [[&str; 6]; 2] =
     [["yes", "true", "on", "1", "with", "enable"], ["no", "false", "off", "0", "without", "disable"]];
 /// The values of `PermitRootLogin`, from loose to strict. The second and third are synonyms.
@@ -76,6 +78,7 @@ impl Scale {
     pub fn equivalents(self, required: &str) -> Vec<&str> {
         let is_required = |word: &&str| word.eq_ignore_ascii_case(required);
         match (self, ROOT_LOGINS.iter().position(is_required)) {
+            // `without-password` also accepts its synonym, which precedes it.
             (Self::RootLogin, Some(2)) => ROOT_LOGINS[1..].to_vec(),
             (Self::RootLogin, Some(rank)) => ROOT_LOGINS[rank..].to_vec(),
             _ => BOOLEAN_SPELLINGS

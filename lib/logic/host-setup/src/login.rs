@@ -15,7 +15,7 @@ use values::quoting::shell_word;
 use crate::Site;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
-/// The status of ssh itself.
+/// The exit status with which ssh reports its own failure, as opposed to the script's.
 const SSH_FAILED: i32 = 255;
 
 /// One of the two systems of a host.
@@ -23,7 +23,7 @@ const SSH_FAILED: i32 = 255;
 pub enum System {
     /// The image, running in memory.
     Live,
-    /// Whatever the user's own configuration of ssh knows as this host.
+    /// The system on the disks. Its host key is checked as the user's own configuration of ssh specifies.
     Installed,
 }
 
@@ -38,7 +38,7 @@ pub enum Reply {
     Unreachable(String),
 }
 
-/// The way to one system of a host.
+/// The ssh and sudo settings with which scripts run on one [`System`] of a host.
 pub struct Login {
     host: String,
     arguments: Vec<OsString>,

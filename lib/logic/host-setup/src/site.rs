@@ -22,7 +22,7 @@ pub struct Site {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
-    /// The disks have nothing but a part of the system.
+    /// The system is being written to the disks, and is incomplete.
     Writing,
     /// The system is complete, and may have booted.
     Written,

@@ -38,13 +38,16 @@ const MAX_MARKERS: usize = 16;
 pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) -> io::Result<StreamScan> {
     let mut window = Window { content, bytes: Vec::new(), offset: 0, is_at_eof: false };
     window.fill_to(4)?;
+    // The magic numbers of ELF, PE and 64-bit Mach-O.
     if ![&b"\x7fELF"[..], b"MZ", b"\xcf\xfa\xed\xfe"].iter().any(|magic| window.bytes.starts_with(magic)) {
         return Ok(StreamScan::Nothing);
     }
 
     window.fill_to(HEADER_BYTES)?;
     let data_segment = data_segment_range(&window.bytes);
-    let finders = (memmem::Finder::new(golang::BUILD_INFO_MAGIC), memmem::Finder::new(b"\0.dep-v0\0"));
+    let go_finder = memmem::Finder::new(golang::BUILD_INFO_MAGIC);
+    // The name of the section in which cargo-auditable lists the crates.
+    let rust_finder = memmem::Finder::new(b"\0.dep-v0\0");
 
     // A marker outside the data segment belongs to an embedded program or to a scanner's string constant, so
     // it is only a fallback.
@@ -62,7 +65,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
         is_launcher |= probe.is_some_and(|probe| probe.is_launcher(&window.bytes));
         let mut search_start = 0;
         while let Some(index) =
-            finders.0.find(&window.bytes[search_start..]).map(|index| index + search_start)
+            go_finder.find(&window.bytes[search_start..]).map(|index| index + search_start)
         {
             let file_offset = window.offset + index as u64;
             let mut marker_scan = StreamScan::Nothing;
@@ -83,7 +86,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
             search_start = index + 1;
         }
 
-        if finders.1.find(&window.bytes).is_some() {
+        if rust_finder.find(&window.bytes).is_some() {
             fallback = StreamScan::NeedsFullRead;
         }
         if window.is_at_eof {
@@ -158,6 +161,7 @@ fn data_segment_range(head: &[u8]) -> Range<u64> {
 
 /// Finds the file range of the writable segment in the ELF program headers.
 fn writable_segment(head: &[u8]) -> Option<Range<u64>> {
+    // `EI_DATA` and `EI_CLASS`.
     let order = if head.get(5)? == &2 { ByteOrder::Big } else { ByteOrder::Little };
     let is_64_bit = head.get(4)? == &2;
     let read_u64 = |bytes: &[u8], offset: usize| {
@@ -168,6 +172,7 @@ fn writable_segment(head: &[u8]) -> Option<Range<u64>> {
         )
     };
 
+    // `e_phoff`, `e_phentsize` and `e_phnum`.
     let (table_offset, entry_size, count) = if is_64_bit {
         (usize::try_from(read_u64(head, 32)?).ok()?, u16_at(head, 54, order)?, u16_at(head, 56, order)?)
     } else {
@@ -176,6 +181,7 @@ fn writable_segment(head: &[u8]) -> Option<Range<u64>> {
     (0..count)
         .filter_map(|index| slice_at(head, table_offset.checked_add(index * entry_size)?, entry_size))
         .find_map(|header| {
+            // `p_flags`, `p_offset` and `p_filesz`.
             let (flags, offset, segment_size) = if is_64_bit {
                 (u32_at(header, 4, order)?, read_u64(header, 8)?, read_u64(header, 32)?)
             } else {

@@ -23,6 +23,10 @@ pub(crate) const BUILD_INFO_MAGIC: &[u8] = b"\xff Go buildinf:";
 /// The most bytes to read for the build information's strings. Those of Kubernetes are below 100 KB.
 pub(crate) const MAX_BUILD_INFO_BYTES: usize = 4 << 20;
 const SENTINEL_BYTES: usize = 16;
+const POINTER_SIZE_OFFSET: usize = 14;
+const FLAGS_OFFSET: usize = 15;
+const FLAG_BIG_ENDIAN: u8 = 1;
+const FLAG_INLINE_STRINGS: u8 = 2;
 
 /// The Go version and module list of an executable.
 #[derive(Debug, PartialEq, Eq)]
@@ -34,7 +38,7 @@ pub(crate) struct BuildInfo {
 /// Parses build information whose strings directly follow [`BUILD_INFO_MAGIC`] (Go 1.18 and later); `None` if
 /// they do not.
 pub(crate) fn parse_inline(info: &[u8]) -> Option<BuildInfo> {
-    if !info.starts_with(BUILD_INFO_MAGIC) || info.get(15)? & 2 == 0 {
+    if !info.starts_with(BUILD_INFO_MAGIC) || info.get(FLAGS_OFFSET)? & FLAG_INLINE_STRINGS == 0 {
         return None;
     }
     let (go_version, after_version) = split_length_prefixed(info.get(32..)?)?;
@@ -45,8 +49,8 @@ pub(crate) fn parse_inline(info: &[u8]) -> Option<BuildInfo> {
 /// Whether the build information holds pointers to its strings, as before Go 1.18.
 pub(crate) fn uses_pointers(info: &[u8]) -> bool {
     info.starts_with(BUILD_INFO_MAGIC)
-        && info.get(15).is_some_and(|flags| flags & 2 == 0)
-        && matches!(info.get(14), Some(4 | 8))
+        && info.get(FLAGS_OFFSET).is_some_and(|flags| flags & FLAG_INLINE_STRINGS == 0)
+        && matches!(info.get(POINTER_SIZE_OFFSET), Some(4 | 8))
 }
 
 fn split_length_prefixed(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
@@ -88,8 +92,8 @@ pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
         return parse_inline(info_bytes);
     }
 
-    let is_64_bit = info_bytes[14] == 8;
-    let order = if info_bytes[15] & 1 == 1 { ByteOrder::Big } else { ByteOrder::Little };
+    let is_64_bit = info_bytes[POINTER_SIZE_OFFSET] == 8;
+    let order = if info_bytes[FLAGS_OFFSET] & FLAG_BIG_ENDIAN == 0 { ByteOrder::Little } else { ByteOrder::Big };
     let read_pointer = |bytes: &[u8], offset: usize| {
         let word = |offset| u32_at(bytes, offset, order).map(u64::from);
         match (is_64_bit, order) {
@@ -99,7 +103,7 @@ pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
         }
     };
 
-    let pointer_size = usize::from(info_bytes[14]);
+    let pointer_size = usize::from(info_bytes[POINTER_SIZE_OFFSET]);
     let read_memory = |address: u64, length: usize| {
         file.segments().find_map(|segment| segment.data_range(address, length as u64).ok().flatten())
     };
@@ -127,7 +131,9 @@ pub(crate) fn scan_build_info(path: &str, build_info: &BuildInfo) -> FileScan {
     let is_stdlib_only = main_package.map_or(is_toolchain, |main_package| {
         !main_package.split('/').next().is_some_and(|host| host.contains('.'))
     });
-    if packages.len() > 1 || is_stdlib_only {
+    // The first package is the standard library.
+    let has_modules = packages.len() > 1;
+    if has_modules || is_stdlib_only {
         return FileScan { packages, ..FileScan::default() };
     }
 

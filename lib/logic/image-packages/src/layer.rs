@@ -216,7 +216,7 @@ impl LayerScanner {
                     || self.deferred_executables.contains(target);
                 if is_relevant { Some(FileInfo::HardLink(target.to_owned())) } else { None }
             }
-            // These two names say too little about a link's target to read it.
+            // A link named `release` or `*.zip` is not followed: its name says too little about the target.
             (EntryKind::Symlink { .. }, Some(format))
                 if !matches!(format, Format::JavaRelease | Format::Zip) =>
             {

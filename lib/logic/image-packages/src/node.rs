@@ -184,6 +184,8 @@ pub(crate) fn parse_pnpm_lock(path: &str, text: &str) -> Result<Vec<Package>, St
     let is_v5 = version.is_some_and(|version| version.trim_matches([' ', '\'', '"']).starts_with("5."));
     let mut package_key = None;
 
+    // A package is added when its entry ends, at the next key or at the end of the section. Until then, a line
+    // `dev: true` can still drop it.
     loop {
         let line = lines.next().filter(|line| line.is_empty() || line.starts_with(' '));
         let next_key = line.and_then(|line| line.strip_prefix("  ")).filter(|line| !line.starts_with(' '));

@@ -106,6 +106,7 @@ impl<'a> LayerStack<'a> {
     /// layer scan skipped, because their own paths match no format, are read here.
     fn visible_files(&self, image: &Image) -> Result<VisibleFiles> {
         let mut files = VisibleFiles::new();
+        // By layer and by the target's path, the paths of the links to it.
         let mut unscanned_targets: BTreeMap<usize, BTreeMap<Vec<u8>, Vec<Vec<u8>>>> = BTreeMap::new();
         let mut link_layers = BTreeMap::new();
         for (layer, scan) in self.scans.iter().enumerate() {

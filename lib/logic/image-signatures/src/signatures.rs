@@ -151,7 +151,8 @@ impl<'a> Signatures<'a> {
         let not_found = || oci::Error::Unreadable(format!("there is no image {}", self.digest));
         let mut manifest = self.repository.manifest(self.digest.as_str());
         if manifest.as_ref().is_err_and(registry::Error::is_withheld) {
-            // A referrer needs the manifest's size, which such a registry tells only of a signed image.
+            // This registry withholds the manifests of unsigned images, but a referrer needs the manifest's size.
+            // So sign under the tag first, which needs no size, and request the manifest again.
             let status = self.add_to_tag(None, key)?;
             manifest = self.repository.manifest(self.digest.as_str());
             if manifest.as_ref().is_err_and(registry::Error::is_withheld) {
@@ -175,6 +176,7 @@ impl<'a> Signatures<'a> {
             Err(error) if !error.is_rejected() => return Err(error),
             bundle => bundle.err(),
         };
+        // Go on only if exactly one format was rejected. That is tolerated if the other one verifies.
         let (format, error) = match (self.add_to_tag(Some(&image), key), rejected_bundle) {
             (Ok(_), Some(error)) => ("the bundle for cosign 3", error),
             (Err(error), None) if error.is_rejected() => ("the signature for cosign 2", error),
@@ -195,6 +197,8 @@ impl<'a> Signatures<'a> {
         Ok(found.and_then(|(_, bytes)| Manifest::parse(&bytes).ok()?.annotations.remove(CREATED_ANNOTATION)))
     }
 
+    /// Adds a signature to the manifest under the `.sig` tag, unless `key` has one there. With `image`, that manifest
+    /// also becomes a referrer of the image.
     fn add_to_tag(&self, image: Option<&Descriptor>, key: &PrivateKey) -> Result<SignatureStatus> {
         let name = format!("{}/{}", self.image.registry, self.image.repository);
         let claim =

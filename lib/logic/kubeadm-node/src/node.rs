@@ -62,7 +62,8 @@ impl Node {
         Ok(node)
     }
 
-    /// Waits for the lock that every change of a node holds, and reads what its former holder has left.
+    /// Waits for the lock that every change of a node holds, and reads the static pods again, since the former
+    /// holder may have changed them.
     pub fn lock(&mut self, deadline: Instant) -> fault::Result<NodeLock> {
         let lock = NodeLock::acquire(&self.root.path("/"), deadline)?;
         self.read_static_pods()?;
@@ -189,7 +190,7 @@ pub fn local_client(root: &NodeRoot) -> fault::Result<Client> {
         .context(format!("reading {ADMIN_CONF}"))
 }
 
-/// Repeats `attempt` while it fails with status 3, until the deadline or a termination signal.
+/// Repeats `attempt` while it fails as unavailable (exit status 3), until the deadline or a termination signal.
 pub fn poll<T>(deadline: Instant, attempt: impl FnMut() -> fault::Result<T>) -> fault::Result<T> {
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
     Retry::new(POLL_INTERVAL, POLL_INTERVAL).deadline(deadline).stop(&stop).run(attempt)

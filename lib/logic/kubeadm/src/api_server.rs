@@ -117,6 +117,8 @@ pub(crate) fn add_volumes(cluster: &Cluster, config: &mut Value) -> Result<()> {
     Ok(())
 }
 
+/// Removes the exact duplicates from `merged_args`.
+///
 /// Fails if an extra document gives one of the platform document's flags another value. kubeadm would pass both values
 /// in alphabetical order, and the component would take the last.
 pub(crate) fn merge_repeated_flags(flags: &[(&str, String)], merged_args: &mut Vec<Value>) -> Result<()> {
@@ -156,7 +158,8 @@ pub fn api_server_files(cluster: &Cluster) -> Result<Vec<(String, String)>> {
     Ok(files)
 }
 
-/// `enforce` refuses only pods. `warn` tells the person who applies their Deployment.
+/// Returns the configuration of Pod Security admission. It sets `warn` too, because `enforce` rejects only pods: a
+/// Deployment whose pods will be rejected would be accepted without a message.
 fn admission_config(level: PodSecurity) -> Value {
     let configuration = json!({
         "apiVersion": "pod-security.admission.config.k8s.io/v1", "kind": "PodSecurityConfiguration",

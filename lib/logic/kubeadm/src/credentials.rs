@@ -55,11 +55,11 @@ impl Credentials {
         let credentials_file: CredentialsFile = serde_json::from_slice(&file_json).map_err(|error| {
             invalid_file(format!("no credentials (line {} column {})", error.line(), error.column()))
         })?;
-        let parse_time = |file_json: Option<String>| {
-            file_json
-                .map(|file_json| {
-                    values::time::parse_system_time(&file_json)
-                        .ok_or_else(|| invalid_file(format!("`{file_json}` is not a time")))
+        let parse_time = |field: Option<String>| {
+            field
+                .map(|text| {
+                    values::time::parse_system_time(&text)
+                        .ok_or_else(|| invalid_file(format!("`{text}` is not a time")))
                 })
                 .transpose()
         };
@@ -68,11 +68,11 @@ impl Credentials {
         Ok(Self {
             endpoint: credentials_file.endpoint,
             ca_cert_hash: credentials_file.ca_cert_hash,
-            token: credentials_file.token.map(|file_json| file_json.parse()).transpose()?,
+            token: credentials_file.token.map(|text| text.parse()).transpose()?,
             token_expires: parse_time(credentials_file.token_expires)?,
             certificate_key: credentials_file
                 .certificate_key
-                .map(|file_json| file_json.parse())
+                .map(|text| text.parse())
                 .transpose()?,
             certificate_key_expires: parse_time(credentials_file.certificate_key_expires)?,
         })

@@ -122,12 +122,18 @@ pub fn render_init_config(platform: &Platform, host: &Host, options: &InitOption
         );
     }
 
+    // Called only to validate the files' contents.
     api_server::api_server_files(&platform.cluster)?;
     Ok(to_yaml_documents(&build_documents(platform, host, options)?))
 }
 
 /// Builds the documents of the init configuration as JSON values, for a host of any role.
 pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOptions) -> Result<Vec<Value>> {
+    // The positions in `configs`.
+    const INIT: usize = 0;
+    const CLUSTER: usize = 1;
+    const KUBELET: usize = 2;
+
     let mut configs = vec![
         init_configuration(platform, host, options)?,
         cluster_configuration(platform, options)?,
@@ -139,21 +145,21 @@ pub(crate) fn build_documents(platform: &Platform, host: &Host, options: &InitOp
 
     let cluster = &platform.cluster;
     for (flags, document, pointer) in [
-        (flag_list(&platform.node_settings(host).kubelet_flags), 0, "/nodeRegistration/kubeletExtraArgs"),
-        (api_server::flags(cluster), 1, "/apiServer/extraArgs"),
-        (flag_list(&cluster.controller_manager.flags), 1, "/controllerManager/extraArgs"),
-        (flag_list(&cluster.scheduler.flags), 1, "/scheduler/extraArgs"),
-        (flag_list(&cluster.etcd.flags), 1, "/etcd/local/extraArgs"),
+        (flag_list(&platform.node_settings(host).kubelet_flags), INIT, "/nodeRegistration/kubeletExtraArgs"),
+        (api_server::flags(cluster), CLUSTER, "/apiServer/extraArgs"),
+        (flag_list(&cluster.controller_manager.flags), CLUSTER, "/controllerManager/extraArgs"),
+        (flag_list(&cluster.scheduler.flags), CLUSTER, "/scheduler/extraArgs"),
+        (flag_list(&cluster.etcd.flags), CLUSTER, "/etcd/local/extraArgs"),
     ] {
         if let Some(Value::Array(merged_args)) = configs[document].pointer_mut(pointer) {
             api_server::merge_repeated_flags(&flags, merged_args)?;
         }
     }
 
-    api_server::add_volumes(cluster, &mut configs[1])?;
+    api_server::add_volumes(cluster, &mut configs[CLUSTER])?;
     if cluster.failover == Failover::Fast {
-        failover::add_flags(&mut configs[1], options.api_version);
-        failover::add_kubelet_settings(&mut configs[2]);
+        failover::add_flags(&mut configs[CLUSTER], options.api_version);
+        failover::add_kubelet_settings(&mut configs[KUBELET]);
     }
     Ok(configs)
 }

@@ -108,6 +108,7 @@ impl Invocation {
             files.into_iter().chain(manifests).map(|name| format!("File{ETC_KUBERNETES_CHECK}-{name}"));
         let directories =
             [format!("Dir{ETC_KUBERNETES_CHECK}-manifests"), "DirAvailable--var-lib-etcd".into()];
+        // The ports of the API server, the kubelet, the controller manager, the scheduler, and etcd's two.
         let ports = [api_port, 10250, 10257, 10259, 2379, 2380].map(|port| format!("Port-{port}"));
         let checks = files.chain(directories).chain(ports).collect::<Vec<_>>().join(",");
         ignore_flag(&checks, args)
@@ -128,7 +129,9 @@ impl Invocation {
     ) -> Option<String> {
         let directory = documents.iter().find_map(|document| document["etcd"]["local"]["dataDir"].as_str());
         let directory = directory.unwrap_or("/var/lib/etcd");
-        node.list_directory(directory).ok().filter(|names| *names == ["lost+found"])?;
+        if node.list_directory(directory).ok()? != ["lost+found"] {
+            return None;
+        }
         ignore_flag(&format!("DirAvailable-{}", directory.replace('/', "-")), args)
     }
 

@@ -157,7 +157,9 @@ impl NodeRoot {
         self.root.join(path.trim_start_matches('/'))
     }
 
-    /// Writes the marker of an unfinished run. The caller holds the node's lock.
+    /// Writes the marker of an unfinished run, and removes that of the other operation. The caller holds the node's
+    /// lock, then runs kubeadm, and ends with [`Self::finish_run`] or [`Self::fail_run`]. A marker that remains makes
+    /// the stage [`Stage::Unfinished`].
     ///
     /// # Errors
     /// Fails if the marker cannot be written.

@@ -231,6 +231,7 @@ impl<'a> StaticPods<'a> {
     /// which never end, until the kubelet kills it after 30 s.
     fn end_watches(self, address: SocketAddr, deadline: Instant) -> Result<()> {
         let pod = StaticPod::ApiServer;
+        // The server closes its port when it starts to terminate.
         poll(deadline, || match TcpStream::connect_timeout(&address, PROBE_TIMEOUT) {
             Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
             _ => Err(PodError::StillRunning(pod)),
@@ -347,7 +348,7 @@ impl<'a> StaticPods<'a> {
             .to_owned())
     }
 
-    /// Restores manifests on a path that already reports another error.
+    /// Shows the manifests to the kubelet again. Failures are ignored, because the caller is reporting another error.
     fn restore_manifests(self, pods: &[StaticPod]) {
         for pod in pods {
             let _ = self.request_start(*pod);

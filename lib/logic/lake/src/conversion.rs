@@ -42,7 +42,7 @@ pub enum Progress {
     Unfinished(Unfinished),
     /// The table has taken the topic's place.
     Done,
-    /// It has, at these offsets, but a writer has added rows to the Parquet lake since.
+    /// The table took the topic's place at these offsets, but a writer has added rows to the Parquet lake since.
     Overtaken(EndOffsets),
 }
 

@@ -58,6 +58,8 @@ impl Tolerance {
     ) -> Result<Option<FittedRow>, E> {
         let mut fields = Vec::new();
         let mut has_changed = false;
+        // Set if a value can be neither substituted nor given a wider column. The row will be rejected, so no column
+        // is widened for it.
         let mut is_invalid = false;
         let scanned = ndjson::for_each_field(row, |name, value| {
             let name = name.decode().into_owned();
@@ -84,7 +86,7 @@ impl Tolerance {
 
             field.is_widenable = schema.widening(&object([&field]), &[], source).is_some();
             field.substitute = substitute(value, column_type, is_key).or_else(|| {
-                // Two keys could become one.
+                // A key is never approximated, because two different keys could become equal.
                 if is_key { None } else { self.approximate(&field.name, value, column_type, is_change) }
             });
             is_invalid |= !field.is_widenable && field.substitute.is_none();

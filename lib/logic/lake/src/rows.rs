@@ -126,6 +126,7 @@ fn non_finite_text(number: f64) -> &'static str {
     }
 }
 
+/// Decodes the big-endian two's complement of a decimal.
 fn unscaled(number: &Decimal) -> i128 {
     let is_negative = number.data().first().is_some_and(|byte| *byte >= 0x80);
     number.data().iter().fold(-i128::from(is_negative), |value, byte| (value << 8) | i128::from(*byte))

@@ -40,6 +40,7 @@ pub enum Kind {
 
 /// Returns the hosts without which the document has no balancer, API server, worker or majority of etcd.
 pub fn single_hosts(platform: &Platform) -> Vec<SinglePoint> {
+    // Each row has a role, its hosts, the number of hosts that survives the loss of one, and the description.
     let groups = [
         ("balancer", platform.balancers().collect(), 2, "is the only balancer"),
         ("control-plane", platform.control_planes().collect(), 2, "is the only control plane"),
@@ -145,11 +146,14 @@ impl Placement {
             let mut pods = pods_on(lost);
             pods.retain(|(pod, _)| pod.metadata.controller().is_some() && workload_name(pod).is_some());
             pods.sort_by(|(_, left), (_, right)| right.memory.total_cmp(&left.memory));
+            // Keep the pods that find no place.
             pods.retain(|(pod, needed)| {
                 // Half a millicore absorbs rounding errors.
                 let fits = |free: &Resources| needed.cpu <= free.cpu + 0.0005 && needed.memory <= free.memory;
                 let place = others.iter_mut().find(|(node, free)| fits(free) && pod.spec.allows(node));
-                place.map(|(_, free)| *free = subtract(*free, *needed)).is_none()
+                let Some((_, free)) = place else { return true };
+                *free = subtract(*free, *needed);
+                false
             });
 
             let example = pods.first()?.0.namespaced_name();

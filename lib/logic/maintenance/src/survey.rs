@@ -74,6 +74,7 @@ struct MemberResponse {
 
 fn query_all_members(urls: &[String], tls: &Tls, deadline: Instant) -> Result<EtcdState, SurveyError> {
     let deadline = deadline.min(Instant::now() + SURVEY_TIMEOUT);
+    // The given endpoints get half of the time. The rest is for the further members that they list.
     let first_deadline = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
     let mut responses = query_members(urls, tls, first_deadline);
     let newest_member_list = |responses: &[MemberResponse]| {

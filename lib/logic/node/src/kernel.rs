@@ -43,6 +43,7 @@ impl LiveSettings for Kernel {
         }
 
         Ok(match name.split_once(' ') {
+            // `hostname` is the only name without an argument.
             None => machine.read_live("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned()),
             Some(("swap", path)) => {
                 let areas = swap::parse_proc_swaps(&machine.read_live("/proc/swaps").unwrap_or_default());

@@ -147,8 +147,8 @@ impl Machine {
             .into_iter()
             .chain(self.list_with_extension(ADMIN_UNIT_DIR, "requires"));
         !self.is_masked(unit)
-            && dependency_dirs.any(|dependency_dirs| {
-                self.read_link(&format!("{ADMIN_UNIT_DIR}/{dependency_dirs}/{unit}")).is_some()
+            && dependency_dirs.any(|directory| {
+                self.read_link(&format!("{ADMIN_UNIT_DIR}/{directory}/{unit}")).is_some()
             })
     }
 

@@ -90,11 +90,13 @@ fn find_successor<'a>(running: &str, kernels: &'a [InstalledKernel]) -> Option<&
         }
     };
 
-    // A container, or a machine that boots from the network, runs a kernel that it never had.
+    // If the running kernel is not installed, an older one of its flavour counts too. One of another flavour does
+    // not: a container, or a machine that boots from the network, runs a kernel that it never had installed.
     let candidates = kernels.iter().filter(|kernel| {
         is_newer(&kernel.release)
             || (!is_installed && flavour(&kernel.release) == flavour(running) && !flavour(running).is_empty())
     });
+    // Prefer a kernel that was installed since the boot, and then the newest.
     candidates.max_by(|a, b| {
         b.predates_boot.cmp(&a.predates_boot).then_with(|| compare_releases(&a.release, &b.release))
     })

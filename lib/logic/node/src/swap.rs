@@ -232,6 +232,8 @@ fn check_zram(machine: &Machine, report: &mut InspectionReport) -> Result<()> {
 /// Returns the line numbers of the sections that create swap, and the text with those sections commented out.
 /// A section with a file system or a mount point is not swap.
 fn comment_out_zram_swap(text: &str) -> (Vec<u32>, String) {
+    // Each section has its first line's number, whether it creates swap, and its lines. The first one holds the text
+    // before any header.
     let mut sections: Vec<(u32, bool, Vec<&str>)> = vec![(1, false, Vec::new())];
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         let trimmed_line = line.trim();
@@ -383,10 +385,13 @@ fn unescape_octal(path: &str) -> String {
         } else {
             None
         };
-        match octal.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
-            Some(byte) => (path_bytes.push(byte), remaining_bytes = &remaining_bytes[4..]),
-            None => (path_bytes.push(*first), remaining_bytes = tail),
-        };
+        if let Some(byte) = octal.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
+            path_bytes.push(byte);
+            remaining_bytes = &remaining_bytes[4..];
+        } else {
+            path_bytes.push(*first);
+            remaining_bytes = tail;
+        }
     }
 
     String::from_utf8_lossy(&path_bytes).into_owned()

@@ -106,10 +106,9 @@ pub(super) fn paths_for_key(text: &str, key: &str) -> Vec<String> {
         for (offset, _) in text.match_indices(key) {
             let before = &text[..offset];
             let mut rest = &text[offset + key.len()..];
-            if before.trim_end_matches('-').ends_with(is_in_key)
-                || !rest.starts_with(is_punctuation)
-                || rest.starts_with('-')
-            {
+            let ends_longer_name = before.trim_end_matches('-').ends_with(is_in_key);
+            let has_separator = rest.starts_with(is_punctuation) && !rest.starts_with('-');
+            if ends_longer_name || !has_separator {
                 continue;
             }
 

@@ -52,6 +52,8 @@ impl<'a> Pages<'a> {
     fn new(database: &'a [u8], wal: &'a [u8]) -> Option<Self> {
         let wal_overrides = committed_pages(wal).unwrap_or_default();
         let first_page = wal_overrides.get(&1).copied().unwrap_or(database);
+        // The database header has the page size at offset 16, and the bytes reserved in each page at offset 20.
+        // The format requires 480 usable bytes.
         let page_bytes = match u16_at(first_page, 16, ByteOrder::Big)? {
             1 => 65536,
             page_bytes => page_bytes,
@@ -81,6 +83,8 @@ impl<'a> Pages<'a> {
         while let Some(number) = pending_pages.pop() {
             page_budget = page_budget.checked_sub(1)?;
             let page = self.get(number)?;
+            // Page 1 starts with the database header. A page header has the type at offset 0, the number of cells
+            // at 3 and, in an interior page, the rightmost child at 8.
             let header_offset = if number == 1 { 100 } else { 0 };
             let cell_count = u16_at(page, header_offset + 3, ByteOrder::Big)?;
             let page_type = *page.get(header_offset)?;
@@ -117,6 +121,7 @@ impl<'a> Pages<'a> {
             return None;
         }
 
+        // The format's formulas for the part of a payload that is stored in the cell itself (section "B-tree Pages").
         let max_local = self.usable_bytes - 35;
         let min_local = (self.usable_bytes - 12) * 32 / 255 - 23;
         let local_len = if payload_len <= max_local {
@@ -158,6 +163,8 @@ fn read_varint(bytes: &[u8]) -> Option<(usize, &[u8])> {
     None
 }
 
+/// Splits a row into the bytes of its columns. Its header has a serial type for each, which determines the length
+/// (section "Record Format").
 fn split_columns(row: &[u8]) -> Option<Vec<&[u8]>> {
     let (header_len, serial_types) = read_varint(row)?;
     let mut serial_types = serial_types.get(..header_len.checked_sub(row.len() - serial_types.len())?)?;
@@ -199,6 +206,8 @@ fn committed_pages(wal: &[u8]) -> Option<HashMap<usize, &[u8]>> {
     let mut running_checksum = checksum((0, 0), slice_at(wal, 0, 24)?, order);
     let mut uncommitted_pages = HashMap::new();
     let mut committed_frames = HashMap::new();
+    // The WAL's header has 32 bytes, with the salt at 16..24. A frame is a page after a header of 24 bytes: the page
+    // number (0..4), the database size (4..8), the salt (8..16) and the checksum (16..24).
     for frame in wal.get(32..)?.chunks_exact(24 + page_bytes) {
         running_checksum = checksum(checksum(running_checksum, &frame[..8], order), &frame[24..], order);
         let stored_checksum = (u32_at(frame, 16, ByteOrder::Big)?, u32_at(frame, 20, ByteOrder::Big)?);

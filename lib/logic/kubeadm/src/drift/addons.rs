@@ -91,7 +91,7 @@ impl Addon {
         let may_be_patched =
             rendered.is_none() && kind == "Deployment" && rewrite.has_patch("corednsdeployment");
         for edit in &mut edits {
-            // Controllers label and annotate objects, and do so again.
+            // A label or an annotation may come from a controller, which would add it again.
             edit.is_certain = !may_be_patched && !edit.name.starts_with("metadata.");
         }
         edits
@@ -103,7 +103,7 @@ impl Addon {
         if let Some(image) = fields.get_mut(IMAGE) {
             *image = without_tag(image);
         }
-        // The API server adds the group of users and groups.
+        // The API server fills in the `apiGroup` of RBAC subjects that are users or groups.
         fields.retain(|name, _| !name.ends_with("].apiGroup"));
         for value in fields.values_mut() {
             value.truncate(value.trim_end().len());

@@ -298,7 +298,8 @@ fn membership_differences(
             && current_value.parse::<std::net::SocketAddr>().is_err()
             && expected.parse::<std::net::SocketAddr>().is_ok();
 
-        // Under another name, the difference is not critical.
+        // A node can move from an extra endpoint. The difference then gets a name that is not among
+        // `IDENTITY_SETTINGS`, so that it is not critical.
         let can_move = name == "endpoint" && desired.extra_endpoints.contains(current_value);
         let current_value = Some(current_value.clone());
         let expected_value = Some(expected.clone());
@@ -318,6 +319,8 @@ fn membership_differences(
     differences.collect()
 }
 
+/// Compares the `actual` settings of a source with the explicit and implied ones of `section`. The baseline, if there
+/// is one, shows what the documents specified at setup, and what kubeadm wrote then.
 fn setting_differences(
     source: Source,
     section: &SourceSettings,
@@ -347,16 +350,19 @@ fn setting_differences(
             && desired_at_setup.implied.get(name) == implied_value
             && written_at_setup.is_some_and(|written_at_setup| written_at_setup.get(name) == current_value);
         let are_all_inputs_known = desired.is_complete && !desired.has_patches;
+        // Each arm either returns `None`, because there is nothing to report, or yields the difference's certainty.
         let is_certain = match (current_value, expected_value) {
             (Some(current_value), Some(expected_value)) if is_equivalent(current_value, expected_value) => {
                 return None;
             }
             (None, Some(expected_value)) if is_default(source, name, expected_value) => return None,
             (_, Some(_)) if explicit_value.is_some() => true,
+            // From here on, an expected value is only a prediction of what kubeadm derives.
             (_, Some(_)) if is_as_written => return None,
             (None, _) if written_at_setup.is_none() => return None,
             (_, Some(_)) => written_at_setup.is_some() || are_all_inputs_known,
             (None, None) => return None,
+            // The setting is in effect, but neither specified nor predicted.
             (Some(current_value), None) => {
                 let is_left_over =
                     was_explicit && is_equivalent(&desired_at_setup.explicit[name], current_value);

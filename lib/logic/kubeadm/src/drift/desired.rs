@@ -169,14 +169,9 @@ impl DesiredSettings {
             ]);
         }
 
-        let section = |(source, explicit_by_source)| {
-            (
-                source,
-                SourceSettings {
-                    explicit: explicit_by_source,
-                    implied: defaults::implied_settings(source, cluster, address),
-                },
-            )
+        let section = |(source, explicit)| {
+            let implied = defaults::implied_settings(source, cluster, address);
+            (source, SourceSettings { explicit, implied })
         };
 
         let mut sections: BTreeMap<_, _> = explicit_by_source.into_iter().map(section).collect();
@@ -223,7 +218,7 @@ fn cluster_wide_options(options: &InitOptions, node: &NodeRoot) -> InitOptions {
     let cluster_wide_configs: Vec<ExtraConfig> = options
         .extra_configs
         .iter()
-        .filter(|cluster_wide_configs| !cluster_wide_configs.has_kind("InitConfiguration"))
+        .filter(|config| !config.has_kind("InitConfiguration"))
         .cloned()
         .collect();
     let patches =

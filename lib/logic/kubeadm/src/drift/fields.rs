@@ -1,7 +1,8 @@
 //! Compares whole Kubernetes objects, field by field, with those that kubeadm writes.
 //!
-//! The reference is what the node's kubeadm renders. `stock.yaml` stands in where that has another version than the
-//! object, or cannot run.
+//! The reference is what the node's kubeadm renders. If that kubeadm cannot run, or is not the version that wrote the
+//! object, `stock.yaml` supplies the values that kubeadm is known to write. There, `|` separates alternatives, and `*`
+//! stands for any value.
 
 use std::sync::LazyLock;
 

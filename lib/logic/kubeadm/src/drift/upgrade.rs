@@ -173,6 +173,8 @@ impl NodeRoot {
             }
         }
 
+        // Flags, variables, and the image's repository and tag are compared elsewhere. Of the command and the image
+        // only the name remains, and only if it is not the component's usual one.
         fields.retain(|name, value| {
             match name.as_str() {
                 "container.command" => value.truncate(value.find(" -").unwrap_or(value.len())),
@@ -229,6 +231,7 @@ impl NodeRoot {
         baseline.store(self)
     }
 
+    /// Reads the settings of a file that an upgrade writes again: a manifest, or the kubelet's configuration.
     fn read_rewritten(&self, source: Source) -> Result<Option<Settings>> {
         if source == Source::KubeletConfig {
             Ok(self.read_yaml(&source.file().unwrap_or_default())?.as_ref().map(flatten))
@@ -250,6 +253,7 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
+    /// Returns the settings whose value an upgrade would not keep, and the expected ones that were removed.
     fn edits(&self, current: &Settings) -> Vec<Edit> {
         let changed = current.iter().filter(|(name, value)| !self.is_kept(name, value));
         let mut edits: Vec<_> = changed.map(|(name, value)| Edit::new(name, Some(value))).collect();

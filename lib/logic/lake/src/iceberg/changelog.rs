@@ -180,6 +180,7 @@ impl Table {
 
         let is_child = |snapshot: &&Snapshot| is_known && snapshot.parent_snapshot_id == bookmark.snapshot_id;
         let changelog = match ancestors.iter().position(is_child) {
+            // The oldest ancestor is the child of the bookmark's snapshot, so that snapshot has expired.
             Some(0) if !is_at_start => self.changes_after_expired(bookmark, ancestors[0])?,
             Some(index) => {
                 self.changes_along(bookmark, ancestors[..index].last().copied(), &ancestors[index..])?
@@ -257,7 +258,8 @@ impl Table {
         ancestors
     }
 
-    /// Returns the changes of the first of the `later` snapshots, and of those of its kind that follow it.
+    /// Returns the changes from `base` through the leading `later` snapshots that are either all maintenance, or all
+    /// not maintenance.
     fn changes_along(
         &self,
         bookmark: &Bookmark,

@@ -18,6 +18,8 @@ const FULL_MANIFEST_FILES: i64 = 1000;
 /// The number of small manifests at which they are merged.
 const MAX_SMALL_MANIFESTS: usize = 32;
 const MAX_COMMIT_ATTEMPTS: u32 = 20;
+/// The number of times that a commit is retried because the catalog is unavailable, as opposed to a conflict.
+const MAX_UNAVAILABLE_RETRIES: u32 = 3;
 
 #[derive(Default)]
 pub(super) struct Transaction {
@@ -88,7 +90,7 @@ impl Table {
                 Ok(None) => {
                     FailureReason::unavailable("conflict", "other writers keep changing the table").into()
                 }
-                Err(error) if error.kind() == FaultKind::Unavailable && failures < 3 => {
+                Err(error) if error.kind() == FaultKind::Unavailable && failures < MAX_UNAVAILABLE_RETRIES => {
                     failures += 1;
                     error
                 }
@@ -160,8 +162,9 @@ impl Table {
         Ok(snapshot)
     }
 
-    /// Returns the current manifests that the next snapshot reuses and the URIs of the others, whose entries it
-    /// appends. A manifest is rewritten if one of its files is removed, or to merge it with other small ones.
+    /// Returns the current manifests that the next snapshot reuses, and the URIs of those that it rewrites. The live
+    /// entries of the latter are appended to `entries`. A manifest is rewritten if one of its files is removed, or to
+    /// merge it with other small ones.
     fn carry_over(
         &self,
         metadata: &TableMetadata,

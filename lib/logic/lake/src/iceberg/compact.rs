@@ -53,7 +53,8 @@ impl Table {
         self.complete_rollback(target_bytes)?;
         let has_key = !self.metadata().schema().identifier_field_ids.is_empty();
 
-        // A writer may merge tiny files meanwhile, which must not undo the work on the others.
+        // The tiny files of a table with a key form a class of their own (1). A writer may merge them meanwhile,
+        // and that conflict must not discard the rewrite of the other files (class 0).
         let class = |file: &DataFile, has_deletes: bool| {
             if file.file_size_in_bytes < target_bytes / 4 * 3 || has_deletes {
                 Some((has_key && file.file_size_in_bytes < TINY_FILE_BYTES).into())
@@ -77,8 +78,10 @@ impl Table {
         self.rewrite(class, |count, _| count >= MIN_TINY_FILES, target_bytes, || false).map(drop)
     }
 
-    /// Rewrites the files of each partition and `class` together, if `is_due` for their number. Both also get whether
-    /// rows are deleted.
+    /// Groups the data files by partition, class and age, and rewrites each group that is due.
+    ///
+    /// `class` gets a file and whether it has delete files, and returns `None` to leave it alone. `is_due` gets the
+    /// number of a group's files, and whether the first of them has delete files.
     fn rewrite(
         &mut self,
         class: impl Fn(&DataFile, bool) -> Option<u32>,

@@ -67,7 +67,8 @@ fn find_field<'a>(schema: &'a crate::iceberg_spec::Schema, name: &str, purpose: 
     })
 }
 
-/// Returns the IDs of a key that is not the schema's, so that its columns may be doubles too.
+/// Like [`key_field_ids`], but also accepts doubles. Iceberg forbids those only among a schema's identifier fields,
+/// not in a key that is stored elsewhere.
 pub(super) fn loose_key_field_ids(schema: &crate::iceberg_spec::Schema, key: &[String]) -> Result<Vec<i32>> {
     let mut field_ids = Vec::new();
     for name in key {
@@ -109,13 +110,13 @@ fn partition_fields(
         let mut field = PartitionField { source_id, field_id: 0, name: level.name.clone(), transform };
         field.result_type(schema)?;
 
-        // Iceberg gives a column's name only to the partition field with its very values.
+        // Iceberg lets a partition field have a column's name only if it is the identity of that column.
         let is_own_name = field.transform == Transform::Identity && level.name == *source;
         while !is_own_name && schema.field_named(&field.name).is_some() {
             field.name.push_str("_partition");
         }
 
-        // Iceberg has one time partition for a column. Queries by day use that by hour too.
+        // Iceberg allows one time partition for a column. The hour wins, since it also serves queries by day.
         let is_time = |field: &PartitionField| field.transform != Transform::Identity;
         let is_similar =
             |other: &&mut PartitionField| other.source_id == source_id && is_time(other) == is_time(&field);

@@ -102,11 +102,16 @@ impl Table {
     }
 
     /// Returns the state of the current snapshot.
+    ///
+    /// That is the state in the properties, unless the table was rolled back. Then it is the state that the last
+    /// remaining commit stored in its manifest list, and offsets that differ in the properties are recorded as lost.
     pub(super) fn state(&self) -> Result<State> {
         let metadata = self.metadata();
         let properties = metadata.properties.iter().filter(|(key, _)| is_state_key(key));
         let properties: BTreeMap<_, _> =
             properties.map(|(key, value)| (key.clone(), value.clone())).collect();
+        // `described` is the sequence number of the snapshot that the properties describe. `latest` is that of the last
+        // commit that has set the state, whether or not it is still an ancestor of the current snapshot.
         let described = metadata.properties.get(SEQUENCE_NUMBER).and_then(|number| number.parse().ok());
         let own_snapshots = metadata.snapshots.iter().filter(|snapshot| has_set_state(snapshot));
         let newest = own_snapshots.max_by_key(|snapshot| snapshot.sequence_number);
@@ -114,7 +119,7 @@ impl Table {
             return Ok(State { values: properties, rollback: None });
         };
 
-        // The last commit among the ancestors, or else the oldest of them.
+        // `base` is the current snapshot or its nearest ancestor that has set the state, or else the oldest ancestor.
         let mut base = metadata.current_snapshot();
         if base.is_some_and(|current| !has_set_state(current)) {
             let by_id: HashMap<_, _> =
@@ -125,6 +130,7 @@ impl Table {
             base = std::iter::successors(base, parent).take(by_id.len()).last();
         }
 
+        // Without a rollback, return early. Otherwise yield the state at `base`, or `None` if that is unknown.
         let restored = match base {
             None => Some(BTreeMap::new()),
             Some(base) if base.summary.contains_key(HEADER_KEY) => {

@@ -55,6 +55,10 @@ pub struct Committed {
 }
 
 /// Writes to one table. After an error it must not be used again.
+///
+/// Add rows with [`Self::push`]. For a row that does not fit, [`Self::widen_for`] changes the columns, after which it
+/// can be pushed again. Nothing is visible before [`Self::commit`], which is due when [`Self::is_full`]. The writer
+/// then collects the rows of the next snapshot.
 pub struct TableWriter {
     table: Table,
     state: State,
@@ -536,10 +540,9 @@ impl TableWriter {
             metadata.spec(self.layout.spec.spec_id).is_none_or(|spec| *spec == self.layout.spec);
         let is_same_key = metadata.schema().identifier_field_ids == self.base_schema.identifier_field_ids;
 
-        if !is_same_spec
-            || !is_same_key
-            || !(is_unchanged || !is_evolved && is_readable_as(schema, metadata.schema()))
-        {
+        // Another writer's change of the columns is harmless if this one has made none, and its files stay valid.
+        let has_compatible_columns = is_unchanged || !is_evolved && is_readable_as(schema, metadata.schema());
+        if !is_same_spec || !is_same_key || !has_compatible_columns {
             return Err(conflict("another writer has changed the table's columns"));
         }
 
@@ -555,7 +558,8 @@ impl TableWriter {
         Ok(updates)
     }
 
-    /// Returns the state of a version of the table after this commit.
+    /// Returns the state of a version of the table after this commit, and writes the file of the deleted keys that it
+    /// names. Fails if that version conflicts with the one from which this writer started.
     fn next_state(&self, table: &Table, offsets: &BTreeMap<String, CommittedOffsets>) -> Result<State> {
         if self.required_sequence_number.is_some_and(|number| number != table.metadata().last_sequence_number)
         {

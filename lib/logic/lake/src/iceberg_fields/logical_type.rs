@@ -18,7 +18,8 @@ use crate::{Column, ColumnType};
 /// Returns the field for a type in the form of `BAREPLANE_COLUMNS`. What Iceberg cannot express, such as a
 /// decimal of any length, is JSON text.
 pub(crate) fn declared_field(name: &str, declared: &Json) -> Field {
-    // Only a struct's member has a comment, which marks it as JSON.
+    // A field's comment (`doc`) marks it as JSON text. Elements, keys and values cannot have a comment, so a list or
+    // a map that would need one becomes JSON text as a whole.
     let unnamed = |name: &str, declared: &Json| {
         Some(declared_field(name, declared)).filter(|field| field.doc.is_none())
     };

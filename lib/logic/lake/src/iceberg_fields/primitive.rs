@@ -58,6 +58,7 @@ pub(crate) fn to_cell(value: Literal, field_type: &Type) -> Option<Cell<'static>
         (Literal::Text(text), _) => return Some(Cell::Text(text.into())),
     }
 
+    // Times and bytes were written as JSON strings: strip the quotes.
     Some(Cell::Text(str::from_utf8(&json[1..json.len() - 1]).ok()?.to_owned().into()))
 }
 
@@ -90,6 +91,8 @@ fn parse_expanded_year(text: &str) -> Option<i128> {
     const DAYS_PER_400_YEARS: i128 = 146_097;
     let (year, rest) = text.split_at(text.strip_prefix(['+', '-'])?.find('-')? + 1);
     let year: i32 = year.parse().ok().filter(|_| !time::has_submicrosecond_digits(rest))?;
+    // The calendar repeats every 400 years. Parse the equivalent year from 2000, which starts cycle 5, and add the
+    // cycles in between.
     let micros = time::parse_micros(&format!("{}{rest}", 2000 + year.rem_euclid(400)))?;
     let days = i128::from(year.div_euclid(400) - 5) * DAYS_PER_400_YEARS;
     Some(i128::from(micros) + days * i128::from(time::MICROS_PER_DAY))

@@ -73,8 +73,8 @@ fn detect_firewall(machine: &Machine, requirements: &Requirements) -> Result<Act
 
     if machine.is_enabled("nftables.service")
         && let Some(ruleset) = nft::Ruleset::read(machine)?
-        // The managed file must be updated even then: if it names chains that were removed, the whole ruleset
-        // fails to load.
+        // An included managed file must be updated even if the ruleset drops nothing: if the file names chains that
+        // were removed, the whole ruleset fails to load.
         && (ruleset.can_drop_packets() || (ruleset.includes_managed_file() && !requirements.options.disable_firewall))
     {
         return Ok(ActiveFirewall::Nftables(ruleset));

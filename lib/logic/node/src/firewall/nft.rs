@@ -139,6 +139,7 @@ fn with_include(text: &str) -> String {
     format!("{text}{end}{INCLUDE_LINES}")
 }
 
+/// Returns the text of the managed file, and the version of its rules.
 fn render_managed_file(ruleset: &Ruleset, rules: &[Rule], pod_cidrs: &[Cidr]) -> (String, String) {
     let mut body = String::new();
     let mut declared_chains: Vec<(&str, &str, &str)> = Vec::new();
@@ -206,7 +207,6 @@ fn forward_rules(cidr: &Cidr, family: &str) -> Option<String> {
 fn managed_tables(ruleset: &Ruleset) -> Vec<String> {
     let mut tables: Vec<String> =
         ruleset.blocking_chains().map(|(family, table, ..)| format!("{family} {table}")).collect();
-    tables.dedup();
     tables.sort();
     tables.dedup();
     tables

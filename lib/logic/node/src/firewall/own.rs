@@ -56,7 +56,8 @@ impl HostFirewall {
             firewall.limited_node_ports = limited_node_ports(platform);
             firewall.service_addresses = service_addresses(platform);
         } else if requirements.host.has_role(Role::Lb) {
-            // A node needs conntrack for its Services, and kube-proxy sizes the table. Nothing does on a balancer.
+            // A node needs conntrack for its Services, and kube-proxy enlarges the conntrack table there. Nothing
+            // enlarges it on a mere balancer, so haproxy's connections are kept out of it.
             firewall.untracked_ports = haproxy_ports(platform);
         }
 

@@ -48,7 +48,8 @@ impl Rule {
         Self { name, protocol, ports: Some((ports.first, ports.last)), source_cidrs }
     }
 
-    /// Limits a port that is open to all to the networks of `firewall.open`. Nodes and pods need no ssh, but all else.
+    /// Restricts a rule that admits any source to the networks that `firewall.open` allows for its port. Nodes and
+    /// pods keep their access, except to ssh.
     fn limit(&mut self, platform: &Platform) {
         let ports =
             self.ports.map(|(first, last)| PortRange { first, last, is_udp: self.protocol == Protocol::Udp });

@@ -341,7 +341,7 @@ impl PackageManager {
     }
 
     fn run(&self, program: &str, args: &[&str], operands: &[&str]) -> Result<RunOutput> {
-        // A half-installed package would block every later change.
+        // Only fetching the lists may be interrupted: a half-installed package would block every later change.
         let must_finish = !args.iter().any(|arg| ["update", "makecache"].contains(arg));
         check(program, self.wait_and_run(&mut self.command(program, args, operands)?, must_finish)?)
     }

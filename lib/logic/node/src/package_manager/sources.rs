@@ -94,6 +94,7 @@ pub(super) fn stage(directory: &Path, is_apt: bool) -> io::Result<Vec<String>> {
     let proxy = fs::read_to_string(directory.join(&APT_PROXY_FILE[1..])).unwrap_or_default();
     fs::write(directory.join("apt.conf"), hooks.concat() + &proxy)?;
 
+    // `@` stands for the directory.
     let options = "-c@/apt.conf -oDir::Etc::sourcelist=@/etc/apt/sources.list -oDir::Etc::sourceparts=@/etc/apt/sources.list.d \
         -oDir::State::lists=@/lists -oDir::Cache=@/cache -oDir::Cache::pkgcache= -oDir::Cache::srcpkgcache= \
         -oAcquire::Languages=none -oAcquire::GzipIndexes=true -oAcquire::Retries=0 -oAcquire::http::Timeout=20";

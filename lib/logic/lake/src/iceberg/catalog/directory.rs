@@ -47,6 +47,7 @@ impl Directory {
         Ok(latest)
     }
 
+    /// Writes the version after `base`, or the first one, and updates the hint. Returns `None` for a conflict.
     fn write_version(
         &self,
         name: &str,
@@ -60,12 +61,14 @@ impl Directory {
             return Ok(None);
         }
 
+        // The number may have been free only because its earlier file was removed as too old.
         let is_reused = match base {
             Some(base) => !self.is_stored(base)?,
             None => self.version_numbers(&metadata.location)?.iter().any(|other| *other > number),
         };
         if is_reused {
-            // If this was a commit all the same, the caller finds its snapshot in a later version.
+            // The commit may have been valid, and built upon since. The caller then finds its snapshot in a later
+            // version when it retries.
             if base.is_some() || self.latest_from(name, number)?.is_some_and(|(latest, _)| latest == number) {
                 self.io.remove(&metadata_location)?;
             }
@@ -83,6 +86,7 @@ impl Directory {
     }
 }
 
+/// Returns the token of a [`Version`]: its number, and the hash of its file.
 fn token(number: u64, content: &[u8]) -> serde_json::Value {
     [number, twox_hash::XxHash64::oneshot(0, content)].into()
 }

@@ -56,7 +56,8 @@ impl Rest {
         format!("{}/{}", self.tables_path(), percent_encode(name, ""))
     }
 
-    /// Loads a table with its credentials. A login that may not have any can still use its own.
+    /// Loads a table, and requests credentials for its files. If the catalog rejects that, this and all later loads
+    /// go without the request, so that the user's own credentials apply.
     fn load_response(&self, name: &str) -> Result<Option<Value>> {
         let path = self.table_path(name);
         if self.asks_for_credentials.load(Ordering::Relaxed) {
@@ -158,9 +159,10 @@ impl Backend for Rest {
         let tables_path = self.tables_path();
         let has_namespace = self.session.get(tables_path.trim_end_matches("/tables"))?.is_some();
 
-        // Both requests can be repeated: the second one is a conflict.
+        // Creating the namespace and the table can be retried: a repetition gets a conflict, which is not an error.
         self.session.options.retry.clone().run(|| {
-            // Some catalogs need the parents of a nested namespace. Whether they were created shows in the last level.
+            // Some catalogs need the parents of a nested namespace. Errors for the parents are ignored: if one is
+            // needed and missing, the last level fails too.
             if !has_namespace {
                 for depth in 1..=self.namespace.len() {
                     let request = json!({"namespace": self.namespace[..depth], "properties": {}});
