@@ -47,7 +47,11 @@ new area tool *kind:
     cargo xtask docs
 
 # Run every benchmark
-bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-volumes bench-stream bench-stream-iceberg bench-stream-growth bench-stream-commits bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
+bench: bench-map bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-volumes bench-stream bench-stream-iceberg bench-stream-growth bench-stream-commits bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
+
+# Time every command and flow at two sizes
+bench-map *args:
+    tests/bench/map {{args}}
 
 # Benchmark load balancing against the setup of kubeadm's guide (root)
 bench-ha *args:

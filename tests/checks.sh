@@ -22,7 +22,7 @@ lint_python() {
       tools/*/spark-render/templates/{columns,common,comparisons,computation,increments,layers,marks,plans,query,rows,stores}.py \
       tools/*/spark-render/templates/{table_results,table_snapshots,tables,window_snapshots}.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/{http_stub,idle_pods,kafka_coordinator}.py tests/conformance/*.py &&
-    "${mypy[@]}" --strict --exclude 'test_' tests/soak tests/oracles/release_histories && "${mypy[@]}" --strict --disable-error-code import-untyped tests/keys
+    "${mypy[@]}" --strict --exclude 'test_' tests/soak tests/oracles/release_histories tests/bench/growth && "${mypy[@]}" --strict --disable-error-code import-untyped tests/keys
 }
 
 # install_or_skip NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.
