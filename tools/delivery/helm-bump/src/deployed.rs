@@ -252,7 +252,12 @@ impl<'a> Branch<'a> {
                 continue;
             }
 
-            let earlier = self.log_at(&previous.id)?;
+            let text = self.log_text_at(&previous.id)?;
+            if !timeline.may_recover_from(&text) {
+                continue;
+            }
+
+            let earlier = Log::parse(&text).unwrap_or_default();
             for withdrawal in Timeline::new(image, &earlier, Vec::new()).withdrawals() {
                 timeline.recover(&withdrawal.name, &earlier, Some(&commit.time));
             }
@@ -262,7 +267,11 @@ impl<'a> Branch<'a> {
 
     /// A log that cannot be read counts as empty: a later commit has repaired it.
     fn log_at(&self, revision: &str) -> cli::Result<Log> {
-        let texts = self.repository.read(&[revision.to_owned()], &self.logs)?.concat();
-        Ok(texts.iter().flatten().next().and_then(|text| Log::parse(text).ok()).unwrap_or_default())
+        Ok(Log::parse(&self.log_text_at(revision)?).unwrap_or_default())
+    }
+
+    fn log_text_at(&self, revision: &str) -> cli::Result<String> {
+        let texts = self.repository.read(&[revision.to_owned()], &self.logs)?;
+        Ok(texts.into_iter().flatten().flatten().next().unwrap_or_default())
     }
 }

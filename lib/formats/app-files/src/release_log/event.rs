@@ -87,6 +87,13 @@ const ACTION_WORDS: [(Action, &str); 9] = [
     (Action::Superseded, "superseded"),
 ];
 
+impl Action {
+    /// Returns its word in the log.
+    pub(crate) fn word(self) -> &'static str {
+        ACTION_WORDS.iter().find(|(action, _)| *action == self).map_or("", |(_, word)| word)
+    }
+}
+
 /// One line of the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Event {
@@ -134,8 +141,7 @@ fn split_word(text: &str) -> (&str, &str) {
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let word =
-            ACTION_WORDS.iter().find(|(action, _)| *action == self.action).map_or("", |(_, word)| word);
+        let word = self.action.word();
         let time = self.time.as_deref().unwrap_or(UNKNOWN_TIME);
         write!(f, "{time:24} {word:9} {}", self.release.reference(&self.image))
     }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use fault::{Fault, FaultKind};
 
-use crate::release_log::Event;
+use crate::release_log::{Action, Event};
 
 const VERSION: u32 = 1;
 /// The start of the line after the events of an image.
@@ -87,6 +87,14 @@ impl Log {
         }
 
         Ok(log)
+    }
+
+    /// Parses only the lines that may withdraw or allow a release, which are few.
+    pub(crate) fn parse_withdrawals(text: &str) -> Result<Self, Error> {
+        let withdrawn = Action::Withdrawn.word();
+        let allowed = Action::Allowed.word();
+        let lines = text.lines().filter(|line| line.contains(withdrawn) || line.contains(allowed));
+        Self::parse(&lines.collect::<Vec<_>>().join("\n"))
     }
 
     /// Returns the names of the images that have events.

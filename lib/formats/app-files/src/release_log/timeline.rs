@@ -1,6 +1,6 @@
 //! Joins what an environment has run with what its log withdraws.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use crate::release_log::{Action, Event, Log, Release};
 
@@ -51,6 +51,46 @@ pub struct Return {
     pub left: Vec<Release>,
 }
 
+/// The builds of each version. An image that an earlier version has too belongs to that one alone.
+#[derive(Clone, Debug, Default)]
+struct Builds {
+    digests_by_tag: HashMap<Option<String>, Vec<String>>,
+    all_digests: HashSet<String>,
+}
+
+impl Builds {
+    fn add(&mut self, release: &Release) {
+        if let Some(digest) = &release.digest
+            && self.all_digests.insert(digest.clone())
+        {
+            self.digests_by_tag.entry(release.tag.clone()).or_default().push(digest.clone());
+        }
+    }
+}
+
+/// The releases that a replay has passed.
+#[derive(Default)]
+struct PassedReleases<'a> {
+    tags: HashSet<Option<&'a str>>,
+    builds: HashSet<(Option<&'a str>, Option<&'a str>)>,
+}
+
+impl<'a> PassedReleases<'a> {
+    fn add(&mut self, release: &'a Release) {
+        self.tags.insert(release.tag.as_deref());
+        self.builds.insert((release.tag.as_deref(), release.digest.as_deref()));
+    }
+
+    /// Whether [`Release::is_same`] holds for one of them.
+    fn has_same(&self, release: &'a Release) -> bool {
+        let tag = release.tag.as_deref();
+        match release.digest.as_deref() {
+            Some(digest) => self.builds.contains(&(tag, Some(digest))) || self.builds.contains(&(tag, None)),
+            None => self.tags.contains(&tag),
+        }
+    }
+}
+
 /// The releases of one image in one environment.
 #[derive(Clone, Debug)]
 pub struct Timeline {
@@ -60,6 +100,8 @@ pub struct Timeline {
     logged_count: usize,
     ran: Vec<Deployment>,
     moving_tags: HashSet<Option<String>>,
+    /// The builds of `ran` and `events`.
+    builds: Builds,
     withdrawals: Vec<Withdrawal>,
 }
 
@@ -67,6 +109,14 @@ impl Timeline {
     /// Takes the withdrawals from a log. `ran` has the deployments, the oldest first.
     pub fn new(image: &str, log: &Log, ran: Vec<Deployment>) -> Self {
         let events = log.events_of_repository(image);
+        let mut builds = Builds::default();
+        for deployment in &ran {
+            builds.add(&deployment.release);
+        }
+        for event in &events {
+            builds.add(&event.release);
+        }
+
         let followed = events.iter().filter(|event| event.action == Action::Followed);
         let mut timeline = Self {
             image: image.to_owned(),
@@ -74,6 +124,7 @@ impl Timeline {
             logged_count: events.len(),
             events: events.clone(),
             ran,
+            builds,
             withdrawals: Vec::new(),
         };
         for event in &events {
@@ -116,6 +167,7 @@ impl Timeline {
     /// Adds an event, unless it withdraws what is withdrawn.
     pub fn record(&mut self, action: Action, release: &Release, time: Option<&str>) {
         if self.apply(action, release) {
+            self.builds.add(release);
             self.events.push(Event {
                 time: time.map(str::to_owned),
                 action,
@@ -127,14 +179,38 @@ impl Timeline {
 
     /// Records a withdrawal that was made when the log was `earlier`, unless a person has allowed the release since.
     pub fn recover(&mut self, name: &Release, earlier: &Log, time: Option<&str>) {
+        if self.has_lost(name, earlier) {
+            self.record(Action::Withdrawn, name, time);
+        }
+    }
+
+    /// Whether [`Self::recover`] may record a withdrawal of the log with this text. It costs far less than parsing that.
+    pub fn may_recover_from(&self, earlier_text: &str) -> bool {
+        let earlier = Log::parse_withdrawals(earlier_text).unwrap_or_default();
+        let mut names = HashSet::new();
+        for event in earlier.events_of_repository(&self.image) {
+            if event.action == Action::Withdrawn {
+                names.insert(event.release);
+            } else if event.action == Action::Allowed {
+                names.remove(&event.release);
+            }
+        }
+
+        names.iter().any(|name| self.has_lost(name, &earlier))
+    }
+
+    /// Whether a withdrawal that was made when the log was `earlier` is neither in force nor lifted since.
+    fn has_lost(&self, name: &Release, earlier: &Log) -> bool {
+        if self.withdrawals.iter().any(|other| other.name == *name) {
+            return false;
+        }
+
         let withdrawal = self.withdrawal_for(name);
         let earlier = earlier.events_of_repository(&self.image);
         let lifts = |event: &Event| {
             event.action == Action::Allowed && withdrawal.covers(&event.release) && !earlier.contains(event)
         };
-        if !self.events.iter().any(lifts) {
-            self.record(Action::Withdrawn, name, time);
-        }
+        !self.events.iter().any(lifts)
     }
 
     /// Returns each move back to an earlier release among the deployments.
@@ -171,16 +247,16 @@ impl Timeline {
     fn replay<'a>(&'a self, next: Option<&'a Release>) -> (Vec<&'a Release>, Vec<Return>) {
         let releases = self.ran.iter().map(|deployment| &deployment.release).chain(next);
         let mut standing: Vec<&Release> = Vec::new();
-        let mut tags = HashSet::new();
+        let mut passed = PassedReleases::default();
         let mut returns = Vec::new();
         for (index, release) in releases.enumerate() {
-            let is_known_tag = !tags.insert(&release.tag);
-            let position = if is_known_tag {
-                Some(standing.iter().rposition(|other| other.is_same(release)))
+            let position = if passed.has_same(release) {
+                standing.iter().rposition(|other| other.is_same(release))
             } else {
                 None
             };
-            let Some(position) = position.flatten() else {
+            passed.add(release);
+            let Some(position) = position else {
                 standing.push(release);
                 continue;
             };
@@ -213,19 +289,11 @@ impl Timeline {
         true
     }
 
-    /// An image that an earlier version has too is not withdrawn by its digest.
     fn withdrawal_for(&self, name: &Release) -> Withdrawal {
-        let ran = self.ran.iter().map(|deployment| &deployment.release);
-        let known = ran.chain(self.events.iter().map(|event| &event.release));
-        let is_of_earlier_version = |digest: &String| {
-            let first = known.clone().find(|other| other.digest.as_ref() == Some(digest));
-            first.is_some_and(|first| first.tag != name.tag)
+        let digests = match &name.digest {
+            Some(digest) => vec![digest.clone()],
+            None => self.builds.digests_by_tag.get(&name.tag).cloned().unwrap_or_default(),
         };
-
-        let builds = known.clone().filter(|other| other.is_named(name));
-        let mut digests: Vec<_> = builds.filter_map(|build| build.digest.clone()).collect();
-        digests.retain(|digest| !is_of_earlier_version(digest));
-        digests.extend(name.digest.clone());
         Withdrawal { name: name.clone(), digests }
     }
 }
@@ -295,6 +363,16 @@ mod tests {
             timeline.recover(&release("2"), &log(earlier), None);
             assert_eq!(is_withdrawn(&timeline, "2@b"), is_recovered);
         }
+    }
+
+    #[test]
+    fn only_a_log_with_a_lost_withdrawal_has_something_to_recover() {
+        let timeline = timeline("1@a 2@b 3@c 4@d", &["withdrawn r.lan/a:2", "allowed r.lan/a:3"]);
+        let may_recover_from = |lines: &[&str]| timeline.may_recover_from(&log(lines).to_string());
+
+        assert!(!may_recover_from(&["released r.lan/a:4", "withdrawn r.lan/a:2", "withdrawn r.lan/a:3"]));
+        assert!(!may_recover_from(&["withdrawn r.lan/a:4", "allowed r.lan/a:4"]));
+        assert!(may_recover_from(&["allowed r.lan/a:4", "withdrawn r.lan/a:4"]));
     }
 
     #[test]
