@@ -1,7 +1,7 @@
 //! Checks that `java` finds its main class, can load it, and has the classes that it needs.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use app_files::java::{Archive, Class, Settings};
 use records::{Finding, Rule, Severity, Status};
@@ -92,18 +92,37 @@ struct ClassPath<'a> {
     files: &'a FileSystem,
     directories: Vec<String>,
     archives: Vec<Archive<'a>>,
+    /// The positions of the archives that have each class or resource, in ascending order.
+    archive_positions: HashMap<String, Vec<usize>>,
     /// The entries of the archives within archives, each with the position of the outer one and the name of the inner.
     nested_names: BTreeMap<String, (usize, String)>,
 }
 
 impl<'a> ClassPath<'a> {
+    fn new(files: &'a FileSystem) -> Self {
+        Self {
+            files,
+            directories: Vec::new(),
+            archives: Vec::new(),
+            archive_positions: HashMap::new(),
+            nested_names: BTreeMap::new(),
+        }
+    }
+
+    /// Adds an entry of the class path as a directory, unless it is a file.
+    fn add_directory(&mut self, path: String) {
+        if self.files.find(&path).is_none() {
+            self.directories.push(path);
+        }
+    }
+
     /// Adds an archive, and those that it holds or its `Class-Path` names. Java passes over those that are missing.
     fn add_archive(&mut self, path: &str, added: &mut BTreeSet<String>) -> Result<(), String> {
         let mut pending = self.read_archive(path, added)?;
         pending.reverse();
         while let Some(path) = pending.pop() {
             pending.extend(self.read_archive(&path, added)?.into_iter().rev());
-            self.directories.push(path);
+            self.add_directory(path);
         }
         Ok(())
     }
@@ -129,12 +148,22 @@ impl<'a> ClassPath<'a> {
         }
 
         let references = archive.attribute("Class-Path").map_err(damaged)?.unwrap_or_default();
-        self.archives.push(archive);
+        self.push_archive(archive);
         let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
         let resolve = |reference: &str| {
             if reference.starts_with('/') { reference.to_owned() } else { format!("{directory}/{reference}") }
         };
         Ok(references.split_whitespace().map(resolve).collect())
+    }
+
+    fn push_archive(&mut self, archive: Archive<'a>) {
+        let position = self.archives.len();
+        for entry in archive.names() {
+            for name in CLASS_DIRECTORIES.iter().filter_map(|directory| entry.strip_prefix(directory)) {
+                self.archive_positions.entry(name.to_owned()).or_default().push(position);
+            }
+        }
+        self.archives.push(archive);
     }
 
     fn read(&self, name: &str) -> Option<Cow<'a, [u8]>> {
@@ -143,15 +172,15 @@ impl<'a> ClassPath<'a> {
         };
         let in_directory =
             |directory: &String| self.files.content(&format!("{directory}/{name}")).map(Cow::Borrowed);
-        self.archives.iter().find_map(in_archive).or_else(|| self.directories.iter().find_map(in_directory))
+
+        let positions = self.archive_positions.get(name).into_iter().flatten();
+        let mut archives = positions.map(|position| &self.archives[*position]);
+        archives.find_map(in_archive).or_else(|| self.directories.iter().find_map(in_directory))
     }
 
     fn contains(&self, name: &str) -> bool {
-        let in_archive = |archive: &Archive| {
-            CLASS_DIRECTORIES.iter().any(|directory| archive.contains(&format!("{directory}{name}")))
-        };
         self.nested_names.contains_key(name)
-            || self.archives.iter().any(in_archive)
+            || self.archive_positions.contains_key(name)
             || self
                 .directories
                 .iter()
@@ -214,8 +243,7 @@ pub(crate) fn check(
         return None;
     };
 
-    let mut class_path =
-        ClassPath { files, directories: Vec::new(), archives: Vec::new(), nested_names: BTreeMap::new() };
+    let mut class_path = ClassPath::new(files);
     let main_class = if java.is_some() {
         find_main_class(&start, launch, &mut class_path)
     } else {
@@ -275,7 +303,7 @@ fn find_main_class(start: &Start, launch: &Launch, class_path: &mut ClassPath) -
                 for jar in &jars {
                     class_path.add_archive(jar, &mut added)?;
                 }
-                class_path.directories.push(entry);
+                class_path.add_directory(entry);
             }
             vec![name.to_owned()]
         }
