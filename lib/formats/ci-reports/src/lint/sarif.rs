@@ -1,6 +1,6 @@
 //! Parses SARIF 2.1.0 logs: <https://docs.oasis-open.org/sarif/sarif/v2.1.0/>.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -24,7 +24,9 @@ pub(crate) fn parse(log: &Value) -> Result<Report, Error> {
         let tool = run["tool"]["driver"]["name"].as_str().unwrap_or("unnamed");
         match run["results"].as_array() {
             Some(results) => {
-                report.findings.extend(results.iter().filter_map(|result| parse_finding(run, tool, result)));
+                let rules = Rules::new(run);
+                let findings = results.iter().filter_map(|result| parse_finding(run, &rules, tool, result));
+                report.findings.extend(findings);
             }
             // §3.14.23: a run without `results` did not analyze anything.
             None => report.analysis_errors.push(format!("{tool}: the run has no results")),
@@ -91,20 +93,20 @@ fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
 
 /// Converts a result to a finding. Returns `None` if it passed, does not apply, or exists only in the
 /// baseline.
-fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> {
+fn parse_finding(run: &Value, rules: &Rules, tool: &str, result: &Value) -> Option<Diagnostic> {
     let baseline_state = result["baselineState"].as_str();
     if baseline_state == Some("absent") {
         return None;
     }
 
-    let rule = find_rule(run, result);
+    let rule = rules.find(result);
     let level = match result["kind"].as_str().unwrap_or("fail") {
         "pass" | "notApplicable" => return None,
         // §3.27.10: the level defaults to the rule's level, and then to `warning`.
         "fail" => {
             let configured_level = result["level"]
                 .as_str()
-                .or_else(|| overridden_level(run, result, rule))
+                .or_else(|| rules.overridden_level(result, rule))
                 .or_else(|| rule["defaultConfiguration"]["level"].as_str());
             match configured_level.unwrap_or("warning") {
                 "error" => Level::Error,
@@ -133,43 +135,78 @@ fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> 
     })
 }
 
-/// Returns the level to which the result's invocation has set its rule (§3.20.5).
-fn overridden_level<'a>(run: &'a Value, result: &Value, rule: &Value) -> Option<&'a str> {
-    let invocation =
-        &run["invocations"][to_index(result["provenance"]["invocationIndex"].as_u64().unwrap_or(0))];
-    let is_for_rule = |entry: &&Value| {
-        let descriptor = &entry["descriptor"];
-        let indexed_id = || {
-            &run["tool"]["driver"]["rules"][to_index(descriptor["index"].as_u64().unwrap_or(u64::MAX))]["id"]
-        };
-        let id = descriptor.get("id").unwrap_or_else(indexed_id);
-        id.is_string() && (*id == rule["id"] || *id == result["ruleId"])
-    };
-    array_items(&invocation["ruleConfigurationOverrides"]).find(is_for_rule)?["configuration"]["level"]
-        .as_str()
+/// The rules of a run, indexed by their IDs.
+struct Rules<'a> {
+    tool: &'a Value,
+    /// The descriptors, by the index of their extension and their ID. Those of the driver have no index.
+    descriptors: HashMap<(Option<usize>, &'a str), &'a Value>,
+    /// The first override of each rule with its position, by the index of the invocation and the rule's ID.
+    overrides: HashMap<(usize, &'a str), (usize, &'a Value)>,
 }
 
-/// Returns the descriptor of the result's rule, or null if the run has none.
-fn find_rule<'a>(run: &'a Value, result: &Value) -> &'a Value {
-    let component = match result["rule"]["toolComponent"]["index"].as_u64() {
-        Some(index) => &run["tool"]["extensions"][to_index(index)],
-        None => &run["tool"]["driver"],
-    };
-    let rule_index = result["ruleIndex"].as_u64().or_else(|| result["rule"]["index"].as_u64());
-    if let Some(rule_index) = rule_index {
-        return &component["rules"][to_index(rule_index)];
+impl<'a> Rules<'a> {
+    fn new(run: &'a Value) -> Self {
+        let tool = &run["tool"];
+        let mut rules = Self { tool, descriptors: HashMap::new(), overrides: HashMap::new() };
+
+        rules.add_descriptors(None, &tool["driver"]);
+        for (index, extension) in array_items(&tool["extensions"]).enumerate() {
+            rules.add_descriptors(Some(index), extension);
+        }
+        for (index, invocation) in array_items(&run["invocations"]).enumerate() {
+            rules.add_overrides(index, invocation);
+        }
+
+        rules
     }
 
-    let Some(rule_id) = result["ruleId"].as_str().or_else(|| result["rule"]["id"].as_str()) else {
-        return &Value::Null;
-    };
+    fn add_descriptors(&mut self, extension_index: Option<usize>, component: &'a Value) {
+        for rule in array_items(&component["rules"]) {
+            if let Some(id) = rule["id"].as_str() {
+                self.descriptors.insert((extension_index, id), rule);
+            }
+        }
+    }
 
-    // Rule IDs are hierarchical: `CA1000/1` belongs to the rule `CA1000`.
-    let is_match =
-        |id: &str| id == rule_id || rule_id.strip_prefix(id).is_some_and(|rest| rest.starts_with('/'));
-    let matching_rules =
-        || array_items(&component["rules"]).filter(|rule| rule["id"].as_str().is_some_and(is_match));
-    matching_rules().max_by_key(|rule| rule["id"].as_str().map(str::len)).unwrap_or(&Value::Null)
+    fn add_overrides(&mut self, invocation_index: usize, invocation: &'a Value) {
+        let driver_rules = &self.tool["driver"]["rules"];
+        for (position, entry) in array_items(&invocation["ruleConfigurationOverrides"]).enumerate() {
+            let descriptor = &entry["descriptor"];
+            let rule_index = to_index(descriptor["index"].as_u64().unwrap_or(u64::MAX));
+            let id = descriptor.get("id").unwrap_or(&driver_rules[rule_index]["id"]);
+            if let Some(id) = id.as_str() {
+                self.overrides.entry((invocation_index, id)).or_insert((position, entry));
+            }
+        }
+    }
+
+    /// Returns the descriptor of the result's rule, or null if the run has none.
+    fn find(&self, result: &'a Value) -> &'a Value {
+        let extension_index = result["rule"]["toolComponent"]["index"].as_u64().map(to_index);
+        let rule_index = result["ruleIndex"].as_u64().or_else(|| result["rule"]["index"].as_u64());
+        if let Some(rule_index) = rule_index {
+            let component = match extension_index {
+                Some(index) => &self.tool["extensions"][index],
+                None => &self.tool["driver"],
+            };
+            return &component["rules"][to_index(rule_index)];
+        }
+
+        // Rule IDs are hierarchical: `CA1000/1` belongs to the rule `CA1000`.
+        let rule_id = result["ruleId"].as_str().or_else(|| result["rule"]["id"].as_str());
+        let mut ids = std::iter::successors(rule_id, |id| Some(id.rsplit_once('/')?.0));
+        ids.find_map(|id| self.descriptors.get(&(extension_index, id)).copied()).unwrap_or(&Value::Null)
+    }
+
+    /// Returns the level to which the result's invocation has set its rule (§3.20.5).
+    fn overridden_level(&self, result: &'a Value, rule: &'a Value) -> Option<&'a str> {
+        let invocation_index = to_index(result["provenance"]["invocationIndex"].as_u64().unwrap_or(0));
+        let ids = [&rule["id"], &result["ruleId"]].into_iter().filter_map(Value::as_str);
+        let overrides = ids.filter_map(|id| self.overrides.get(&(invocation_index, id)).copied());
+
+        let (_, first) = overrides.min_by_key(|(position, _)| *position)?;
+        first["configuration"]["level"].as_str()
+    }
 }
 
 fn to_index(index: u64) -> usize {
