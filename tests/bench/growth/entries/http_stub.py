@@ -1,0 +1,1 @@
+../../../standins/http_stub.py
