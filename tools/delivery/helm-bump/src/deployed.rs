@@ -29,7 +29,7 @@ pub(crate) struct Branch<'a> {
     chart: Vec<PathBuf>,
     logs: Vec<PathBuf>,
     /// The oldest first.
-    commits: Vec<Commit>,
+    commits: Vec<&'a Commit>,
     /// The length of the log in each of them.
     log_sizes: Vec<u64>,
 }
@@ -62,9 +62,9 @@ impl<'a> Branch<'a> {
         file: &'a EditedFile,
         helm: &Helm,
     ) -> cli::Result<Option<Self>> {
-        let Some(tip) = repository.deployed_tip() else { return Ok(None) };
+        let Some(tips) = repository.deployed_tips()? else { return Ok(None) };
         let path = std::fs::canonicalize(&file.name).context(format!("reading {}", file.name))?;
-        let own = repository.paths_of(&tip, &path)?;
+        let own = repository.paths_of(tips, &path)?;
         let logs: Vec<_> = own.iter().map(|path| log_file::path_for(path)).collect();
 
         let chart = helm.find_chart(file, &Overrides::new());
@@ -74,13 +74,13 @@ impl<'a> Branch<'a> {
         let chart: Vec<_> =
             chart.filter(|other| *other != path && other.starts_with(&repository.root)).collect();
 
-        let tips = repository.former_tips(&tip)?;
-        let ids: Vec<_> = tips.iter().map(|commit| commit.id.clone()).collect();
         let paths = [&logs[..], &own, &chart].concat();
+        let candidates = tips.changing(&paths);
+        let ids: Vec<_> = candidates.iter().map(|commit| commit.id.clone()).collect();
         let mut commits = Vec::new();
         let mut log_sizes = Vec::new();
         let mut before = vec![None; paths.len()];
-        for (commit, blobs) in tips.into_iter().zip(repository.blobs(&ids, &paths)?) {
+        for (commit, blobs) in candidates.into_iter().zip(repository.blobs(&ids, &paths)?) {
             if blobs != before {
                 commits.push(commit);
                 log_sizes.push(blobs[..logs.len()].iter().flatten().map(|blob| blob.size).sum());

@@ -1,6 +1,7 @@
 //! Reads earlier versions of files from the Git repository that holds them.
 
-use std::collections::HashMap;
+use std::cell::OnceCell;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,6 +18,28 @@ const CONTEXT: &str = "reading the Git history";
 
 pub(crate) struct Repository {
     pub(crate) root: PathBuf,
+    /// The deployed branch, once a file has needed it.
+    deployed: OnceCell<Option<Tips>>,
+}
+
+/// The commits that a branch has had as its tip, with the paths that each changes. All files share them.
+pub(crate) struct Tips {
+    last_id: String,
+    /// The oldest first.
+    commits: Vec<Commit>,
+    /// For each path, the positions of the commits in which it differs from the one before.
+    changes: HashMap<PathBuf, Vec<usize>>,
+    /// The paths that a first parent changes while it deletes a file. No other one can come from a rename.
+    rename_candidates: HashSet<PathBuf>,
+}
+
+impl Tips {
+    /// Returns the commits that change one of these paths, the oldest first.
+    pub(crate) fn changing(&self, paths: &[PathBuf]) -> Vec<&Commit> {
+        let positions: BTreeSet<_> =
+            paths.iter().filter_map(|path| self.changes.get(path)).flatten().collect();
+        positions.into_iter().map(|position| &self.commits[*position]).collect()
+    }
 }
 
 pub(crate) struct Commit {
@@ -49,23 +72,79 @@ impl Repository {
     /// Returns the repository whose working tree has this absolute path.
     pub(crate) fn containing(path: &Path) -> Option<Self> {
         let root = path.ancestors().find(|directory| directory.join(".git").exists())?;
-        Some(Self { root: root.to_owned() })
+        Some(Self { root: root.to_owned(), deployed: OnceCell::new() })
     }
 
     pub(crate) fn is_shallow(&self) -> cli::Result<bool> {
         Ok(self.run(["rev-parse", "--is-shallow-repository"])?.trim() == "true")
     }
 
+    /// Returns the tips of the deployed branch; `None` if there is no commit yet.
+    pub(crate) fn deployed_tips(&self) -> cli::Result<Option<&Tips>> {
+        if let Some(tips) = self.deployed.get() {
+            return Ok(tips.as_ref());
+        }
+
+        let tips = self.deployed_tip().map(|tip| self.read_tips(tip)).transpose()?;
+        Ok(self.deployed.get_or_init(|| tips).as_ref())
+    }
+
+    fn read_tips(&self, last_id: String) -> cli::Result<Tips> {
+        let commits = self.former_tips(&last_id)?;
+        let changes = self.changes(&commits)?;
+        let rename_candidates = self.paths_changed_beside_deletions(&last_id)?;
+        Ok(Tips { last_id, commits, changes, rename_candidates })
+    }
+
+    fn changes(&self, commits: &[Commit]) -> cli::Result<HashMap<PathBuf, Vec<usize>>> {
+        // A second ID takes the place of the commit's parents.
+        let mut requests = Vec::from_iter(commits.first().map(|first| format!("{}\n", first.id)));
+        for [before, commit] in commits.array_windows() {
+            requests.push(format!("{} {}\n", commit.id, before.id));
+        }
+
+        let command = ["diff-tree", "--stdin", "--root", "--always", "-r", "--no-renames", "--raw", "-z"];
+        let output = self.run_with_input(command, requests.concat().into_bytes())?;
+        let output = String::from_utf8_lossy(&output);
+
+        // After the ID of each commit come two fields for each change: a colon with the modes and blobs, and the path.
+        let mut changes: HashMap<_, Vec<_>> = HashMap::new();
+        let mut position = 0;
+        let mut fields = output.split_terminator('\0').skip(1);
+        while let Some(field) = fields.next() {
+            if !field.starts_with(':') {
+                position += 1;
+            } else if let Some(name) = fields.next() {
+                changes.entry(self.root.join(name)).or_default().push(position);
+            }
+        }
+        Ok(changes)
+    }
+
+    fn paths_changed_beside_deletions(&self, tip: &str) -> cli::Result<HashSet<PathBuf>> {
+        // The asterisk selects all paths of a commit in which one is deleted.
+        let selection = ["--first-parent", "--no-renames", "--diff-filter=D*"];
+        let format = ["--no-show-signature", "--name-only", "--format=", "-z"];
+        let names = self.run(["log"].into_iter().chain(selection).chain(format).chain([tip, "--"]))?;
+        Ok(names.split_terminator('\0').map(|name| self.root.join(name)).collect())
+    }
+
     /// Returns the commit that is deployed: the target of an open request, the remote's branch, or else the last one here.
-    pub(crate) fn deployed_tip(&self) -> Option<String> {
+    fn deployed_tip(&self) -> Option<String> {
         let names = std::env::var(TARGET_VARIABLE).into_iter().chain(["@{upstream}".into(), "HEAD".into()]);
         let resolve =
             |name: String| self.run(["rev-parse", "--verify", "--quiet", "--end-of-options", &name]);
         names.map(resolve).find_map(Result::ok).map(|id| id.trim().to_owned())
     }
 
-    /// Returns the paths that a file has had up to a commit, the present one first.
-    pub(crate) fn paths_of(&self, tip: &str, path: &Path) -> cli::Result<Vec<PathBuf>> {
+    /// Returns the paths that a file has had on a branch, the present one first.
+    pub(crate) fn paths_of(&self, tips: &Tips, path: &Path) -> cli::Result<Vec<PathBuf>> {
+        // For a file outside the working tree, Git reports the error.
+        if path.starts_with(&self.root) && !tips.rename_candidates.contains(path) {
+            return Ok(vec![path.to_owned()]);
+        }
+
+        let tip = tips.last_id.as_str();
         let renames = ["--follow", "--name-status", "--diff-filter=RC", "--format=", "-z"];
         let options = ["log", "--first-parent"].into_iter().chain(renames).chain([tip, "--"]);
         let log = self.run(options.map(Path::new).chain([path]))?;
@@ -76,7 +155,7 @@ impl Repository {
     }
 
     /// Returns the commits that a branch has had as its tip, the oldest first.
-    pub(crate) fn former_tips(&self, tip: &str) -> cli::Result<Vec<Commit>> {
+    fn former_tips(&self, tip: &str) -> cli::Result<Vec<Commit>> {
         let log = self.run(["log", "--no-show-signature", "--format=%H%x00%ct%x00%P%x00%s", tip, "--"])?;
         let entries: HashMap<_, _> = log.lines().filter_map(|line| line.split_once('\0')).collect();
 

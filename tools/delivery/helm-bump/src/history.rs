@@ -49,15 +49,26 @@ impl History {
         helm: &Helm,
         image: &Reference,
     ) -> cli::Result<Self> {
+        let repository = file.path.as_deref().and_then(Repository::containing);
+        Self::read_in(repository.as_ref(), file, chart, helm, image)
+    }
+
+    /// Reads from the repository that contains the file. It keeps what further files need of its branch.
+    pub(crate) fn read_in(
+        repository: Option<&Repository>,
+        file: &EditedFile,
+        chart: &ChartArgs,
+        helm: &Helm,
+        image: &Reference,
+    ) -> cli::Result<Self> {
         let name = image_name(image);
         let log = LogFile::read(file)?.log;
         let in_file = releases::unique_release(file, helm, &Overrides::new(), image)?;
 
-        let repository = file.path.as_deref().and_then(Repository::containing);
-        let checkout = Checkout::of_repository(repository.as_ref())?;
+        let checkout = Checkout::of_repository(repository)?;
 
         let timeline = if checkout == Checkout::Complete
-            && let Some(repository) = &repository
+            && let Some(repository) = repository
             && let Some(branch) = Branch::open(repository, file, helm)?
         {
             branch.timeline(chart, helm, image, &log, in_file.as_ref())?

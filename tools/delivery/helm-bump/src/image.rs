@@ -63,32 +63,56 @@ pub(crate) fn find_versions(
     chart: Option<&Chart>,
     image: &Reference,
 ) -> cli::Result<Vec<ChartImage>> {
-    with_values(file, chart, |rendering, _, trees| {
-        let name = image_name(image);
-        let uses = rendering.map_or_default(|rendering| rendering.main_uses(&name));
-        let places = trees.iter().flat_map(|values| layout::find_places(values, image));
-        let mut written: BTreeSet<_> = places.map(|place| place.version()).collect();
-        if written.remove(&(None, None)) && written.is_empty() && rendering.is_err() {
-            written.extend(chart.and_then(Chart::default_tag).map(|tag| (Some(tag), None)));
-        }
+    with_values(file, chart, |rendering, _, trees| Ok(versions_in(file, chart, rendering, trees, image)))
+}
 
-        // A chart may leave the tag out beside a digest.
-        let verified = written.is_empty() || !uses.is_empty() && uses.iter().all(|image| image.tag.is_some());
-        let rendered = uses.iter().map(|image| (image.tag.clone(), image.digest.clone()));
-        let versions = if verified { rendered.collect() } else { written };
-        let to_record = |(tag, digest)| ChartImage {
-            file: file.name.clone(),
-            image: name.clone(),
-            tag,
-            digest,
-            verified,
-            commit: None,
-            rolled_back: None,
-            tag_rolled_back: None,
-            released_at: None,
-        };
-        Ok(versions.into_iter().map(to_record).collect())
+/// Returns those of the images that have a version in effect. The file is parsed and rendered once for all.
+pub(crate) fn with_version<'i>(
+    file: &EditedFile,
+    chart: Option<&Chart>,
+    images: &'i [Reference],
+) -> cli::Result<Vec<&'i Reference>> {
+    if images.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    with_values(file, chart, |rendering, _, trees| {
+        let has_version = |image: &&Reference| !versions_in(file, chart, rendering, trees, image).is_empty();
+        Ok(images.iter().filter(has_version).collect())
     })
+}
+
+fn versions_in<'v>(
+    file: &EditedFile,
+    chart: Option<&Chart>,
+    rendering: Result<&Rendering, &RenderError>,
+    trees: &'v [Values<'v>],
+    image: &Reference,
+) -> Vec<ChartImage> {
+    let name = image_name(image);
+    let uses = rendering.map_or_default(|rendering| rendering.main_uses(&name));
+    let places = trees.iter().flat_map(|values| layout::find_places(values, image));
+    let mut written: BTreeSet<_> = places.map(|place| place.version()).collect();
+    if written.remove(&(None, None)) && written.is_empty() && rendering.is_err() {
+        written.extend(chart.and_then(Chart::default_tag).map(|tag| (Some(tag), None)));
+    }
+
+    // A chart may leave the tag out beside a digest.
+    let verified = written.is_empty() || !uses.is_empty() && uses.iter().all(|image| image.tag.is_some());
+    let rendered = uses.iter().map(|image| (image.tag.clone(), image.digest.clone()));
+    let versions = if verified { rendered.collect() } else { written };
+    let to_record = |(tag, digest)| ChartImage {
+        file: file.name.clone(),
+        image: name.clone(),
+        tag,
+        digest,
+        verified,
+        commit: None,
+        rolled_back: None,
+        tag_rolled_back: None,
+        released_at: None,
+    };
+    versions.into_iter().map(to_record).collect()
 }
 
 /// Warns if Helm rejects the chart, so that versions are found by the known layouts alone.

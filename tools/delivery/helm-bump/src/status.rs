@@ -1,6 +1,6 @@
 //! Reports what each environment runs, since when, and what it can be rolled back to.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use app_files::release_log::Release;
@@ -9,7 +9,8 @@ use delivery_records::ChartRelease;
 use oci::Reference;
 
 use crate::file::EditedFile;
-use crate::helm::{Helm, RenderMode};
+use crate::git::Repository;
+use crate::helm::{Helm, Overrides, RenderMode};
 use crate::history::History;
 use crate::log_file::{self, LogFile};
 use crate::published::{Presence, Published};
@@ -57,15 +58,14 @@ pub(crate) fn run(args: &StatusArgs, out: &mut Out) -> cli::Result {
     let mut reporter = Reporter { published, silent_registries: BTreeSet::new() };
     let mut has_releases = false;
     let mut answer = Answer::Yes;
+    let mut repositories = BTreeMap::new();
     for file in &files {
-        for image in &images {
-            let chart = helm.find_chart(file, &crate::helm::Overrides::new());
-            let versions = crate::image::find_versions(file, chart.as_ref(), image)?;
-            if versions.is_empty() {
-                continue;
-            }
+        let repository = file.path.as_deref().and_then(Repository::containing);
+        let repository = repository.map(|own| &*repositories.entry(own.root.clone()).or_insert(own));
+        let chart = helm.find_chart(file, &Overrides::new());
 
-            let history = History::read(file, &args.chart, &helm, image)?;
+        for image in crate::image::with_version(file, chart.as_ref(), &images)? {
+            let history = History::read_in(repository, file, &args.chart, &helm, image)?;
             let Some(running) = history.running().filter(|_| history.in_file.is_some()) else {
                 cli::warn(format!("{}: not listed: {} has no single version", file.name, image_name(image)));
                 continue;
