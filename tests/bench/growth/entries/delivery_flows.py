@@ -59,7 +59,8 @@ def publish_image(trial: Trial) -> None:
 def publish_shipper_image(trial: Trial) -> None:
     for name in SHIPPER_COMMANDS:
         trial.write(f"bin/{name}", b"#!/bin/sh\n#" + program_bytes(trial, trial.size * MIB // len(SHIPPER_COMMANDS))).chmod(0o755)
-    trial.environment["PATH"] = f"{trial.directory}/bin{os.pathsep}{trial.environment['PATH']}"
+    # The flow needs the system's install and test, which the project's scripts of these names would hide.
+    trial.environment["PATH"] = os.pathsep.join([f"{trial.directory}/bin", os.defpath, trial.environment["PATH"]])
     repository = new_repository()
     logging = {"endpoints": {"elasticsearch": ["https://logs.lan:9200"]}, "logging": {"image": f"{repository}:1"}}
 
