@@ -1,12 +1,13 @@
 """The commands that choose a release, and write it to the repository of charts."""
 
 import os
+import sys
 import time
 from urllib.parse import parse_qs, urlsplit
 
 from ..entry import entry
-from ..servers import from_kit, serve_http
-from ..trial import Output, Trial
+from ..servers import free_port, from_kit, serve_http, start_program
+from ..trial import ROOT, Output, Trial
 from . import documents, http_stub
 from .chart_histories import (
     TRUSTED_KEYS,
@@ -242,14 +243,22 @@ def pushed_values(trial: Trial, chart: str) -> str:
     return trial.run(["git", "-C", "charts.git", "show", f"main:{chart}/values.yaml"]).text()
 
 
-@entry("image-update", "a new release of each service, from the document", size=2, unit="images")
+def serve_charts(trial: Trial) -> dict[str, object]:
+    """Serves charts.git over HTTP. Returns the sections of the document that lead to it."""
+    port = free_port()
+    token = trial.random.randbytes(10).hex()
+    trial.environment["CHARTS_TOKEN"] = token
+    start_program(trial, [sys.executable, ROOT / "tests/standins/git_server.py", str(port), trial.directory, "oauth2", token], port)
+    return {"endpoints": {"charts": f"http://127.0.0.1:{port}/charts.git"}, "logins": {"charts": {"token": "env:CHARTS_TOKEN"}}}
+
+
+@entry("image-update", "a new release of each service, from the document to a stand-in for GitLab", size=2, unit="images")
 def update_services(trial: Trial) -> None:
     services = import_services(trial)
     for repository in services.values():
         image_of(RELEASES_PER_SERVICE + 1).push(repository, tag_of(RELEASES_PER_SERVICE + 1))
     images = [{"name": repository, "file": f"{name}/values.yaml", "chart": f"{name}/Chart.yaml"} for name, repository in services.items()]
-    document = documents.platform(trial, 7)
-    document["endpoints"] = {"charts": f"file://{trial.directory}/charts.git"}
+    document = documents.platform(trial, 7) | serve_charts(trial)
     document["image_updates"] = {"image": "registry.lan/updater:1", "images": images}
 
     trial.measure(["image-update", trial.write_json("platform.yaml", document)])
