@@ -48,11 +48,6 @@ impl<'a> Archive<'a> {
         self.entries.keys().map(String::as_str)
     }
 
-    /// Whether it has an entry of this name.
-    pub fn contains(&self, name: &str) -> bool {
-        self.entries.contains_key(name)
-    }
-
     /// Returns the content of an entry; `None` if there is none.
     ///
     /// # Errors
