@@ -62,8 +62,9 @@ impl Watcher {
                     rustix::fs::statfs(directory)
                         .is_ok_and(|disk| LOCAL_FILE_SYSTEMS.contains(&disk.f_type.into()))
                 };
-                self.has_blind_spots |=
-                    !self.patterns.contains_key(&watch) && !is_local() && directory.exists();
+                let is_new_watch = !self.patterns.contains_key(&watch);
+                // A directory that was deleted meanwhile fails `statfs`, but hides no change.
+                self.has_blind_spots |= is_new_watch && !is_local() && directory.exists();
                 self.patterns.entry(watch).or_default().insert(pattern.to_owned());
             }
             Err(Errno::NOENT | Errno::NOTDIR) => {}
@@ -104,7 +105,7 @@ impl Watcher {
                     self.patterns.remove(&event.wd());
                     kinds |= kind;
                 }
-                // A scan causes these.
+                // Listing a directory opens it, which changes nothing.
                 kind if kind == ReadFlags::OPEN | ReadFlags::ISDIR => {}
                 kind if self
                     .patterns
