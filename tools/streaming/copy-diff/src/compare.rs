@@ -91,7 +91,11 @@ fn describe_changing(count: usize) -> Option<String> {
     if count == 0 { None } else { Some(format!("{count} changing, and not compared")) }
 }
 
-/// `pause` lets the copy catch up with the source as it was before.
+/// Compares a copy with a source that may change meanwhile.
+///
+/// If the totals differ, the source is read by key, `pause` lets the copy catch up, and then the copy and once more the
+/// source are read. A key is a suspect if its row in the copy matches neither read of the source. A suspect is wrong if
+/// it is the same in both reads of the source and in a further read of the copy; otherwise it counts as changing.
 pub(crate) fn compare(
     columns: &SourceColumns,
     source: ReadRows,

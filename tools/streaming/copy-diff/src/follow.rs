@@ -1,4 +1,7 @@
 //! Compares the copies of a capture all the time, a range after the other, and keeps the progress in its state topic.
+//!
+//! A *pass* goes through all ranges of one copy. The keys that differ in a range are stored as its *suspects*. The pass
+//! then waits until db-capture has read these keys again, and has stored its *verdict* under the same ID.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -22,6 +25,8 @@ use crate::spill::{Side, Spill};
 const RANGE_ROWS: u32 = 100_000;
 /// The size of the suspects that one entry of the state takes.
 const MAX_SUSPECT_BYTES: usize = 600_000;
+/// The estimated size of a stored suspect, without its key.
+const SUSPECT_OVERHEAD_BYTES: usize = 30;
 /// The number of times that a range is read, while it has more suspects than that.
 const MAX_ATTEMPTS: u32 = 20;
 /// The time that a change takes from its commit to the topic, also with `synchronous_commit = off`.
@@ -33,6 +38,7 @@ const MAX_BOUNDED_TIME: Duration = Duration::from_mins(5);
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MS: u64 = 60_000;
 
+/// The name of the sink, and that of the table.
 type CopyName = (String, String);
 
 struct Verifier<'a> {
@@ -116,7 +122,7 @@ impl Verifier<'_> {
         self.writer.commit()
     }
 
-    /// A failure shows in the missing heartbeat, and in the next write.
+    /// Writes a heartbeat if one is due. An error is ignored here: the missing heartbeat and the next write show it.
     fn keep_alive(&self) {
         if self.reported_at.get().elapsed() >= HEARTBEAT_INTERVAL {
             _ = self.report(false);
@@ -138,7 +144,8 @@ impl Verifier<'_> {
         Ok(())
     }
 
-    /// Returns the offset up to which a copy has the changes of a table, if both are in order.
+    /// Returns the offset up to which a copy has the changes of a table, if it has the table's current snapshot, and
+    /// neither a problem nor a gap. Only tables that are followed in the log have one.
     fn copy_offset(&self, sink: &str, table: &TableState) -> Option<i64> {
         let copy = self.reader.state.sinks.get(sink)?.copies.get(&table.topic)?;
         let is_current = table.phase.bookmark().is_some() && copy.snapshot == table.snapshot;
@@ -156,9 +163,11 @@ impl Verifier<'_> {
 
             match &comparison.pass {
                 None => {
+                    // A run with `--until` starts no further pass for a copy that has had a turn.
                     now_ms() >= comparison.ended_at_ms.saturating_add(self.settings.every.ms)
                         && (self.args.until.is_none() || visited_at_ms == 0)
                 }
+                // The pass waits for the verdict on its suspects.
                 Some(Pass { suspects: Some(suspects), snapshot, .. }) if *snapshot == table.snapshot => {
                     table.verdicts.get(&name.0).is_some_and(|verdict| verdict.id == suspects.id)
                 }
@@ -199,11 +208,11 @@ impl Verifier<'_> {
 
         let mut has_ended = false;
         if let Some((suspects, verdict)) = pass.suspects.take().zip(table.verdicts.get(sink)) {
-            let is_open = verdict.is_void || suspects.has_more;
+            let must_read_again = verdict.is_void || suspects.has_more;
             pass.attempts += 1;
             pass.has_failed |= verdict.difference.as_ref().is_some_and(|(id, _)| *id == suspects.id);
-            if !is_open || pass.attempts >= MAX_ATTEMPTS {
-                pass.has_failed |= is_open;
+            if !must_read_again || pass.attempts >= MAX_ATTEMPTS {
+                pass.has_failed |= must_read_again;
                 has_ended = advance(&mut pass, suspects.range);
             }
         } else {
@@ -291,10 +300,13 @@ impl Verifier<'_> {
         source.read(range.as_ref(), &mut |row| add(Side::Table, row))?;
         let mut suspects = Suspects { id: now_ms(), range, offset, ..Suspects::default() };
         let context = "keeping the keys in a temporary file";
-        if spill.differences(|_, _| false).context(context)? {
+        // This stops at the first difference, and so returns true only if there is none.
+        let is_equal = spill.differences(|_, _| false).context(context)?;
+        if is_equal {
             return Ok(suspects);
         }
 
+        // A key that the topic has changed since the copy's offset may differ rightly, and is left out.
         self.stop.sleep(TRANSIT_TIME);
         let end = self
             .stream
@@ -305,7 +317,7 @@ impl Verifier<'_> {
         let mut bytes = 0;
         let add_suspect = |key: &str, hash| {
             suspects.keys.insert(key.to_owned(), hash);
-            bytes += key.len() + 30;
+            bytes += key.len() + SUSPECT_OVERHEAD_BYTES;
             bytes < MAX_SUSPECT_BYTES
         };
         suspects.has_more = !spill.differences(add_suspect).context(context)?;

@@ -109,6 +109,8 @@ enum Until {
 
 const EQUAL: Rule =
     Rule::new("copy-diff", "copy-equal", Severity::High, "a copy must have the rows of its source");
+/// The status of an error that no retry ends. Such an error concerns one copy, so the others are still compared.
+const PERMANENT_ERROR_STATUS: u8 = 2;
 /// The time that a change may take, besides the sink's commit interval.
 const TRANSIT_TIME: Duration = Duration::from_secs(10);
 
@@ -256,7 +258,7 @@ impl Pair<'_> {
                 .pass_if(&target, outcome.is_equal)
                 .with_current(outcome.copy)
                 .with_expected(outcome.source),
-            Err(error) if error.status() == 2 => EQUAL.unknown(&target, &error.to_string()),
+            Err(error) if error.status() == PERMANENT_ERROR_STATUS => EQUAL.unknown(&target, &error.to_string()),
             Err(error) => return Err(error),
         };
 

@@ -11,6 +11,7 @@ use pipeline::{Pipeline, Sink, Step, StepKind};
 use records::{Finding, Rule, Severity, Status};
 use streaming_records::JobReport;
 
+use crate::PERMANENT_ERROR_STATUS;
 use crate::compare::Rows;
 
 const STORE: Rule =
@@ -54,7 +55,7 @@ impl Comparer<'_> {
         for (sink, topic) in selected {
             let target = format!("{}/{topic}", sink.name());
             findings.push(match self.compare_store(sink, topic, &target) {
-                Err(error) if error.status() == 2 => STORE.unknown(&target, &error.to_string()),
+                Err(error) if error.status() == PERMANENT_ERROR_STATUS => STORE.unknown(&target, &error.to_string()),
                 result => result?,
             });
         }
@@ -105,7 +106,8 @@ impl Comparer<'_> {
         store.read(topic, None, on_row)
     }
 
-    /// The store is read between its offsets and the topic, so that all it may have applied meanwhile is known.
+    /// Reads the store's offsets, then its rows, and the topic last. So the topic has every change that the store may
+    /// have applied while its rows were read.
     fn compare_store(&self, sink: &Sink, topic: &str, target: &str) -> cli::Result<Finding> {
         let applied = self.applied_offsets(sink, topic)?;
         let mut stored_rows = Vec::new();

@@ -88,6 +88,8 @@ impl Spill {
                 file.read_exact_at(&mut entries[start..], *offset)?;
             }
 
+            // For each key, the sum of its hashes on each side, in the order of `Side`. An entry starts with one byte
+            // for the side and eight for the hash.
             let mut sums = HashMap::<&[u8], [Option<u64>; 3]>::new();
             let mut rest = &entries[..];
             while let Some(([side, hash @ ..], after)) = rest.split_first_chunk::<9>() {

@@ -47,7 +47,10 @@ pub(crate) fn render(
         code += &["", runner, include_str!("../templates/jobs.py")].join("\n\n");
     }
 
-    if let Some(account) = site.filter(|site| !site.driver_rights().is_empty()).map(Site::driver_account) {
+    if let Some(site) = site
+        && !site.driver_rights().is_empty()
+    {
+        let account = site.driver_account();
         cli::info(format!(
             "to start executors, the service account {account} needs all rights on pods, configmaps, persistentvolumeclaims and services"
         ));

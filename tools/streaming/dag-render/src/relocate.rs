@@ -27,7 +27,7 @@ pub(crate) struct References {
     pub(crate) data_steps: BTreeSet<String>,
 }
 
-/// Returns the path of a file in a volume. It keeps its name, unless another file has it.
+/// Adds a file to the `files` of a volume, and returns its path there. It keeps its name, unless another file has it.
 fn place(files: &mut BTreeMap<String, String>, directory: &str, path: &str) -> String {
     let name = Path::new(path).file_name().unwrap_or("file".as_ref()).to_string_lossy();
     let mut name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !".-".contains(c), "_");
@@ -142,6 +142,7 @@ impl References {
             self.url(&mut database.url);
         }
 
+        // Only sources can have another engine than the native one.
         let native = pipeline
             .captures
             .iter_mut()
@@ -216,6 +217,7 @@ impl References {
         }
     }
 
+    /// Records the variable that holds a secret, or points its file at the volume of secrets.
     fn secret<'a>(&mut self, secret: impl Into<Option<&'a mut SecretRef>>) {
         match secret.into() {
             Some(SecretRef::Env(name)) => drop(self.variables.insert(name.clone())),
@@ -224,6 +226,7 @@ impl References {
         }
     }
 
+    /// Relocates a URL that is itself a reference to a secret, or else the files that its parameters name.
     fn url(&mut self, url: &mut String) {
         let mut secret = url.parse().ok();
         self.secret(&mut secret);

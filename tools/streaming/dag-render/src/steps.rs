@@ -70,7 +70,7 @@ impl Step {
         }
     }
 
-    /// Follows the upstream tasks of `removed`, if it has followed that task.
+    /// Replaces `removed` among the upstream tasks, if it is one, by the upstream tasks of `removed`.
     fn bypass(&mut self, removed: &Self) {
         if !self.upstream.contains(&removed.id) {
             return;
@@ -195,7 +195,7 @@ impl Planner<'_> {
         if self.is_continuous { vec![self.step_command("kafka-topics check", step)] } else { Vec::new() }
     }
 
-    /// Returns the tasks that write these topics, or else the first task.
+    /// Returns the tasks that write these topics, or else the check of the topics, with which a DAG starts.
     fn writers(&self, topics: &[String]) -> Vec<String> {
         let writers = topics.iter().flat_map(|topic| self.pipeline.graph().writers(topic));
         let mut ids: BTreeSet<_> = writers.map(|step| step.name.clone()).collect();

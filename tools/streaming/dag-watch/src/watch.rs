@@ -22,6 +22,7 @@ pub(crate) struct Watcher<'a> {
     stop: &'a StopSignal,
     started_at: Instant,
     args: &'a Args,
+    /// The state of the run that Airflow has last reported, such as `running`.
     run_state: Option<String>,
     /// The last reported state and try number of each task, by task ID and map index.
     reported_tasks: BTreeMap<(String, i64), (Option<String>, u32)>,
@@ -292,21 +293,18 @@ impl<'a> Watcher<'a> {
             let task_key = (task.id.clone(), task.map_index);
             let previous_state = self.reported_tasks.insert(task_key, current_state.clone());
 
-            if previous_state.as_ref() != Some(&current_state)
-                && (previous_state.is_some() || current_state.0.is_some())
-            {
+            let has_changed = previous_state.as_ref() != Some(&current_state);
+            let is_new_without_state = previous_state.is_none() && task.state.is_none();
+            if has_changed && !is_new_without_state {
+                // A task that is not mapped has the index -1.
                 let id = if task.map_index < 0 {
                     task.id.clone()
                 } else {
                     format!("{}[{}]", task.id, task.map_index)
                 };
-                self.emit_state(
-                    Some(id),
-                    current_state.0,
-                    (current_state.1 > 0).then_some(current_state.1),
-                    task.times.clone(),
-                    out,
-                )?;
+                let (state, try_number) = current_state;
+                let try_number = (try_number > 0).then_some(try_number);
+                self.emit_state(Some(id), state, try_number, task.times.clone(), out)?;
             }
         }
 

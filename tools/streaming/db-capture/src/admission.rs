@@ -7,7 +7,7 @@ use pipeline::clean::Rule;
 use pipeline::{Capture, TableRules};
 use streaming_records::SourceColumns;
 
-/// With a hash, a name then has PostgreSQL's limit.
+/// With a hyphen and a hash of eight digits, a name of this length reaches PostgreSQL's limit of 63 bytes.
 const MAX_PLAIN_NAME_BYTES: usize = 54;
 
 /// Returns the topic for a table, beside those that others have `taken`.
@@ -44,10 +44,10 @@ pub(crate) fn check_not_a_twin(
             .flat_map(Rule::fields);
         // An entry with a wrong table name may have a wrong column too.
         let is_missing = matches!(selection.tables.get(*entry), Some(Decision::Missing(_)));
-        rules.has_masks() && shared == rules.columns.len()
-            || is_missing
-                && shared * 2 > rules.columns.len()
-                && masked.any(|path| has_column(path.top_level_name()))
+        let has_all_columns = shared == rules.columns.len();
+        let has_most_columns = shared * 2 > rules.columns.len();
+        rules.has_masks() && has_all_columns
+            || is_missing && has_most_columns && masked.any(|path| has_column(path.top_level_name()))
     };
 
     match selection.capture.rules.iter().find(is_twin) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use capture_stream::{Decision, Problem, Selection};
 use cleaner::{ColumnTrace, cleaned_columns};
 use cli::{Answer, Context, Out};
+use fault::FaultKind;
 use pipeline::{Capture, Pipeline};
 use process::StopSignal;
 use records::{Finding, Rule, Severity, Status};
@@ -107,7 +108,7 @@ fn finding(rule: &Rule, target: &str, status: Status, problem: &Problem) -> Find
 
 /// Returns the finding for an error that a retry cannot end, and passes on any other.
 fn failure(rule: &Rule, target: &str, error: cli::Error) -> cli::Result<Finding> {
-    if error.status() != 2 {
+    if error.kind() != FaultKind::Invalid {
         return Err(error);
     }
     Ok(Finding {

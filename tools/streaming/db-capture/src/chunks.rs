@@ -3,6 +3,10 @@
 //! Each chunk is a range of keys, read in a transaction of its own. A change of an earlier chunk is held until the
 //! snapshot ends. One of a later chunk is dropped, since that chunk will have it. The current chunk may or may not have
 //! the changes that were logged while its transaction started, so they are applied to its rows.
+//!
+//! For each chunk after the first, the caller starts its transaction, calls [`Chunks::begin`], reads the log to its
+//! end, and calls [`Chunks::settle`]. All changes of the table pass through [`Chunks::sort`], and all rows of the chunk
+//! through [`Chunks::correct`].
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -22,10 +26,14 @@ pub(crate) struct Chunks {
     corrections: BTreeMap<String, Option<(String, Vec<String>)>>,
 }
 
+/// Where the key of a changed row lies.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Zone {
+    /// In an earlier chunk, or in the current one once it is settled: the rows that were read lack the change.
     Published,
+    /// In the current chunk, before it is settled: its rows may or may not have the change.
     Starting,
+    /// In a later chunk, whose rows will have the change.
     Unread,
 }
 
@@ -46,7 +54,7 @@ fn delete_record(row: &str, source: &str) -> String {
 }
 
 impl Chunks {
-    /// Starts with a chunk that has exactly the changes which the log does not give.
+    /// Starts with a chunk that needs no corrections: the log gives exactly the changes that its rows lack.
     pub(crate) fn new(key: &[String], range: KeyRange) -> Self {
         Self { key: key.to_vec(), range, is_starting: false, corrections: BTreeMap::new() }
     }
@@ -62,7 +70,8 @@ impl Chunks {
         self.is_starting = false;
     }
 
-    /// Returns the key of a row, and its zone. An update omits a long key column that only its old row has.
+    /// Returns the key of a row, and its zone. Returns `None` if the row lacks a column of the key, as the new row of
+    /// an update does if that column is long and unchanged.
     fn locate(&self, row: &str) -> Option<(String, Zone)> {
         let mut parts = vec![None; self.key.len()];
         let visit = |name: ndjson::RawString, value| {
@@ -87,12 +96,14 @@ impl Chunks {
         let mut held = Vec::new();
         let mut decoder = Decoder::default();
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            let Event::Row(change) = decoder.decode(line.trim_ascii_end()).ok()?? else { return None };
+            let Ok(Some(Event::Row(change))) = decoder.decode(line.trim_ascii_end()) else { return None };
             self.sort_change(line, &change, &mut held)?;
         }
         Some(held)
     }
 
+    /// Adds a change to `held` if it concerns only published rows. Otherwise takes it as a delete of the old row and an
+    /// insert of the new one, each by its own zone. Returns `None` if the snapshot must start again.
     fn sort_change(
         &mut self,
         line: &[u8],
@@ -122,6 +133,7 @@ impl Chunks {
         let Some((row, (key, zone))) = new else { return Some(()) };
         let marked = json_null::mark(row, json_nulls);
         let row = marked.as_deref().unwrap_or(row);
+        // The log omits long values that have not changed. An earlier correction of the row may have them.
         let (row, omitted) = match earlier {
             Some((earlier, lacking)) => {
                 let (omitted, known): (Vec<_>, Vec<_>) =
@@ -140,7 +152,8 @@ impl Chunks {
         Some(())
     }
 
-    /// Corrects records of the current chunk. Its last ones are followed by the changed rows that it has not had.
+    /// Applies the corrections to records of the current chunk. After its last records, adds the changed rows that the
+    /// chunk did not contain. Returns `None` if a record has no key, or if such a row lacks values that the log omits.
     pub(crate) fn correct(
         &mut self,
         lines: Vec<u8>,
@@ -156,6 +169,7 @@ impl Chunks {
             let row = change::read(line.trim_ascii_end())?.after?;
             match self.corrections.remove(&self.locate(row)?.0) {
                 None => corrected.extend_from_slice(line),
+                // The row was deleted.
                 Some(None) => {}
                 Some(Some((changed, omitted))) => {
                     corrected.extend(record_of(&copy_columns(&changed, row, &omitted)));
@@ -165,7 +179,10 @@ impl Chunks {
 
         if is_last {
             for (row, omitted) in std::mem::take(&mut self.corrections).into_values().flatten() {
-                corrected.extend(omitted.is_empty().then(|| record_of(&row))?);
+                if !omitted.is_empty() {
+                    return None;
+                }
+                corrected.extend(record_of(&row));
             }
         }
         Some(corrected)

@@ -1,4 +1,4 @@
-//! What a run is to do: the capture, and the source that it stands for, if it does.
+//! What a run is to do: a capture of the document, or an entry of `sources`, which runs as a capture of one table.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -91,7 +91,7 @@ impl<'a> Job<'a> {
         for rule in self.with_located_keys(rules).clean {
             let Rule::Hash(hash) = rule else { continue };
             let key = HashKey::read(&hash.key?, &cli::read_secret_bytes).ok()?;
-            // HMAC itself uses the plain digest of a long key.
+            // HMAC replaces a long key by its plain digest, so that digest is a secret too. The prefix gives another.
             let digest = files::sha256_hex(&[b"a check of the key ", &key.bytes[..]].concat());
             digests.insert(digest[..16].to_owned());
         }

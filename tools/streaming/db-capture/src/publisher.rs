@@ -37,7 +37,8 @@ struct Message<'a> {
 #[derive(Clone, Default)]
 struct Lane {
     has_start: bool,
-    /// The latest message. It waits, since the last one is marked.
+    /// The latest message. It is sent only when the next one comes, since the last message of a snapshot must carry the
+    /// end mark.
     held: Option<HeldMessage>,
 }
 
@@ -192,7 +193,7 @@ impl Sender {
         Self { topic: topic.to_owned(), stream_name, next, columns: None, repeats_columns, lanes: Vec::new() }
     }
 
-    /// Sends a message; during a snapshot, the one before it in its partition.
+    /// Sends a message. During a snapshot, holds it back instead, and sends the one that its partition has held so far.
     fn push(&mut self, broker: &dyn Broker, message: Message) -> cli::Result<()> {
         let Some(lane) = self.lanes.get(message.partition) else {
             return self.send(broker, message, false);

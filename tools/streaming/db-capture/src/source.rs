@@ -44,7 +44,7 @@ fn log_options(pipeline: &Pipeline, capture: &Capture, source: Option<&pipeline:
         name.replace_range(MAX_SLOT_BYTES - hash.len().., hash);
     }
 
-    // People give their replicas low numbers.
+    // People give their replicas low numbers, so the highest bit avoids a clash with them.
     let derived_server_id = u32::from_str_radix(hash, 16).unwrap_or_default() | 1 << 31;
 
     let mut options = LogOptions {
@@ -148,7 +148,8 @@ impl Source {
         }
     }
 
-    /// Compares the capture with the `relations`. `select` does that for a list of them.
+    /// Returns the selection that `select` makes from the `relations`. If that misses tables which can be read although
+    /// the catalog does not list them, selects again with these added.
     pub(crate) fn select<'a>(
         &self,
         mut relations: Vec<Relation>,

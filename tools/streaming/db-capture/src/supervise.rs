@@ -7,6 +7,7 @@ use std::time::Duration;
 use capture_stream::Stream;
 use cli::{Context, Error};
 use database::capture::is_log_lost;
+use fault::FaultKind;
 use kafka_options::schemas::{EncodingArgs, RegistryArgs};
 use pipeline::Capture;
 use process::StopSignal;
@@ -41,7 +42,7 @@ impl Supervisor<'_> {
 
             // The service of a source waits for the remedy, as a capture does for that of a table.
             let Some(source) = job.source else { return Err(error) };
-            if job.is_bounded || error.status() != 2 {
+            if job.is_bounded || error.kind() != FaultKind::Invalid {
                 return Err(error);
             }
 
@@ -60,7 +61,7 @@ impl Supervisor<'_> {
 
     fn attempt(&self, lost: Option<&str>) -> Result<(), Failure> {
         let mut broker = Kafka::open(self.stream)?;
-        // The names of the slot and the publication follow from the first one of the step.
+        // The slot and the publication are named after the name that the step had in its first run.
         let as_first_run = Capture { name: self.job.first_name.to_owned(), ..self.job.capture.clone() };
         let database = Source::open(self.job.pipeline, &as_first_run, self.job.source, self.stop)?;
         let topic = match self.job.source {

@@ -1,4 +1,8 @@
 //! Delivers the existing rows of a table and then its changes, until a signal arrives or `--until now` is reached.
+//!
+//! The log's reader appends records to the table's `lines`. At the end of a transaction they are *accepted*, which
+//! moves [`Complete`] past them. A *commit* then delivers the accepted records, saves their position, and only after
+//! that confirms it to the server, which may discard its log up to there.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
@@ -25,6 +29,10 @@ const MAX_BATCH_TIME: Duration = Duration::from_secs(1);
 const IDLE_PAUSE: Duration = Duration::from_millis(100);
 /// How long the start of a snapshot is tried again while the table's writers are in the way.
 const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(30);
+/// The status of an error that no retry ends.
+const PERMANENT_ERROR_STATUS: u8 = 2;
+/// The status of an error that a retry may end. A signal causes such an error too.
+const RETRYABLE_ERROR_STATUS: u8 = 3;
 
 struct Capture<'a, 'b> {
     job: &'a Job,
@@ -92,7 +100,9 @@ pub(crate) fn capture(job: &Job, args: &Args, output: &mut Output) -> cli::Resul
         match capture.run() {
             Ok(Some(answer)) => return Ok(answer),
             Ok(None) => forget_position(&mut output.checkpoint),
-            Err(error) if error.status() == 3 && is_normal_end(args, output) => return Ok(Answer::Yes),
+            Err(error) if error.status() == RETRYABLE_ERROR_STATUS && is_normal_end(args, output) => {
+                return Ok(Answer::Yes);
+            }
             Err(error) => return Err(error),
         }
     }
@@ -116,6 +126,7 @@ impl Capture<'_, '_> {
         };
         match stored {
             Some((position, bookmark)) if position.at.is_some() => self.resume(position, bookmark)?,
+            // A stored position without `at` only records that the slot is this job's: its snapshot did not finish.
             claim => self.take_snapshot(claim.map(|(position, _)| position).as_ref())?,
         }
 
@@ -168,6 +179,7 @@ impl Capture<'_, '_> {
         }
 
         self.output.describe_rows(&snapshot.columns)?;
+        // A truncate record first removes the rows that an earlier run has delivered.
         if self.output.checkpoint.rows > 0 {
             self.output.deliver(&snapshot.first_line(), 1)?;
         }
@@ -301,7 +313,7 @@ impl Capture<'_, '_> {
         }
 
         if self.deferred_error.is_some() {
-            // The next run must find the same.
+            // Keep the old fingerprint, so that the next run finds this migration too.
             self.table().bookmark.fingerprint = self.complete.bookmark.fingerprint.clone();
         }
 
@@ -342,7 +354,7 @@ impl Capture<'_, '_> {
         let mut started_at = Instant::now();
         loop {
             let progress = match with_hint(&self.context, self.log.read(&mut self.tables, goal)) {
-                Err(error) if error.status() == 2 => return Err(self.stop_with(error)),
+                Err(error) if error.status() == PERMANENT_ERROR_STATUS => return Err(self.stop_with(error)),
                 progress => progress?,
             };
             let has_news = self.table().has_news();
@@ -353,6 +365,7 @@ impl Capture<'_, '_> {
                 self.switch_columns()?;
             }
 
+            // The read has ended inside a transaction.
             if progress == Progress::Partial {
                 if self.table().lines.len() >= HARD_MAX_BATCH_BYTES {
                     self.deliver_open_transaction()?;

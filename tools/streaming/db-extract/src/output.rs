@@ -22,7 +22,7 @@ const SPOOL_CONTEXT: &str = "keeping rows for --into";
 
 /// Where the rows go.
 pub(crate) enum Destination {
-    /// Standard output, of which no state depends on the reader.
+    /// Standard output of a run without a state, or `/dev/null`.
     Stdout,
     /// Standard output that is a regular file, which can be synced.
     StdoutFile(File),

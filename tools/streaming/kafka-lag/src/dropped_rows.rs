@@ -205,6 +205,7 @@ impl DropCheck<'_> {
     }
 }
 
+/// Whether the message's header, `GROUP TOPIC`, shows that a step with another group has put it into this topic.
 fn is_of_other_step(message: &Message, group: &str) -> bool {
     let header = message.headers().find(|(name, _)| *name == DroppedRows::STEP_HEADER);
     let keeper = header.and_then(|(_, value)| str::from_utf8(value?).ok()?.rsplit_once(' '));

@@ -60,6 +60,7 @@ impl From<Vec<Lag>> for Measurement {
         let mut newest_ages = BTreeMap::<_, Option<u64>>::new();
         for record in &records {
             let age = newest_ages.entry(record.topic.clone()).or_default();
+            // The lower of the two ages, as far as they are known.
             *age = age.iter().copied().chain(record.newest_age_ms).min();
         }
         Self { records, reports: BTreeMap::new(), newest_ages }
@@ -109,6 +110,7 @@ impl LagQuery {
             })
         });
 
+        // The required groups come first, and only their topics count for the freshness. The optional ones follow.
         let mut results = all_groups.iter().zip(results);
 
         let mut records = Vec::new();
@@ -134,6 +136,7 @@ impl LagQuery {
             self.fresh_topics.contains(topic) && !measurement.newest_ages.contains_key(topic)
         });
 
+        // No required group reads these topics, so they are measured without a group, for their newest messages alone.
         let unread = measure(connection, &cluster, "", &partitions, &BTreeMap::new(), true)?;
         measurement.newest_ages.extend(Measurement::from(unread).newest_ages);
         Ok(Measurement { reports, ..measurement })

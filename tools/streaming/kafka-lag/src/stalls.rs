@@ -74,7 +74,7 @@ pub(crate) struct StallCheck<'a> {
 impl StallCheck<'_> {
     pub(crate) fn stalls(&self, reader: &Reader, measurement: &Measurement) -> kafka::Result<Vec<Stall>> {
         let commit_interval_ms = match reader.step.kind {
-            // Its heartbeat tells more.
+            // The sink of a capture is judged by its heartbeat instead; see `captures`.
             StepKind::Sink(sink) if sink.capture().is_some() => return Ok(Vec::new()),
             StepKind::Source(_) => return Ok(Vec::new()),
             StepKind::Sink(sink) => sink.commit_interval().ms,
@@ -95,6 +95,8 @@ impl StallCheck<'_> {
         Ok(stalls)
     }
 
+    /// Judges the message that has waited longest for a group. A continuous step is overdue after [`patience_ms`], and
+    /// a scheduled one after [`pause_ms`]. If the commits do not settle that, the group may still be suspected.
     fn stalled_group(
         &self,
         group: &str,
@@ -211,6 +213,7 @@ fn held_windows(
     let earliest_us = reports().filter_map(|report| report.earliest_us).min()?;
     let newest_us = reports().filter_map(|report| report.latest_us).max()?;
 
+    // A partition counts as having reached at least the earliest event time that the step reports.
     let mut silent_partitions = Vec::new();
     for lag in measurement.records_of(group).filter(|lag| windows.inputs().any(|input| *input == lag.topic)) {
         let report = measurement.report(lag).cloned().unwrap_or_default();

@@ -231,14 +231,14 @@ fn check_conflicts(args: &Args, from: &Endpoint, to: &Endpoint, key_paths: &[Str
     Ok(())
 }
 
-/// Returns the key of the source table.
+/// Returns the key of the source table, as db-extract declares it. Fails if `key_paths` is a key that it has lost.
 fn source_key(key_paths: &[String]) -> cli::Result<Vec<String>> {
     let columns = match std::env::var(SourceColumns::VARIABLE) {
         Ok(text) => SourceColumns::parse(&text).unwrap_or_default(),
         Err(_) => SourceColumns::default(),
     };
 
-    // The batch may be waiting in front of a new snapshot.
+    // With accepted gaps, a batch with an outdated key must pass, since a new snapshot may wait after it.
     topic_messages::check_source_key(&columns, key_paths, cli::accepts_gaps())?;
     Ok(columns.key)
 }

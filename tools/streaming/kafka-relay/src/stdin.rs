@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cli::{BatchId, Context, Error};
+use fault::FaultKind;
 use ndjson::{FieldNameChecker, Line, LineReader};
 use process::StopSignal;
 use row_options::{InvalidRow, Rows};
@@ -20,7 +21,8 @@ const STDIN_CONTEXT: &str = "reading standard input";
 /// Relays standard input until its end, then commits or aborts.
 pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) -> Result<()> {
     let Endpoint::Topic(topic) = &job.to else { return Ok(()) };
-    // A raw value may be any text, unless it must be JSON. Even then, --reject is for all lines that are not.
+    // A raw value may be any text, so raw input is converted from CSV and the like only if it must be JSON. With
+    // `--reject` it is not converted even then: the lines that are not JSON are rejected.
     let needs_json = !job.key_paths.is_empty() || job.codec.encodes_values();
     let rows = if job.format != LineFormat::Raw || needs_json && job.reject.is_none() {
         job.row_input.open(&cli::Input::Stdin, stop)?
@@ -31,7 +33,9 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
     let mut target = Target::open(job, topic)?;
     let batch = BatchId::current()?.filter(|_| job.txn_id.is_some());
     let marker = batch.map(|batch| BatchMarker::open(job, topic, &batch)).transpose()?;
-    if marker.as_ref().map_or(Ok(false), BatchMarker::is_committed)? {
+    if let Some(marker) = &marker
+        && marker.is_committed()?
+    {
         cli::verbose(format!("topic {topic} has this batch"));
         return Ok(());
     }
@@ -115,7 +119,7 @@ fn finish(job: &Job, target: &mut Target, marker: Option<&BatchMarker>, relayed:
 /// topic.
 fn mark_partial(job: &Job, error: RelayError) -> RelayError {
     match error {
-        RelayError::Failed(error) if job.txn_id.is_none() && error.status() == 3 => {
+        RelayError::Failed(error) if job.txn_id.is_none() && error.kind() == FaultKind::Unavailable => {
             let reason = error.messages().next().unwrap_or_default();
             let hint = "the topic has part of the input; with --eos it has all of it or nothing";
             RelayError::Failed(Error::unavailable("partial", reason).hint(hint))

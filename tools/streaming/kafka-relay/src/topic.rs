@@ -15,6 +15,7 @@ mod partition;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use fault::FaultKind;
 use kafka::{Cluster, Consumer, Isolation, TopicIdentity, TopicPartition};
 use process::StopSignal;
 use topic_messages::consumer_loop::{self, Ending, Interval};
@@ -199,7 +200,7 @@ impl Relay<'_, '_> {
                 }
             }
             // An invalid message ends the run, but the messages before it are still committed.
-            Err(RelayError::Failed(error)) if error.status() == 2 => {
+            Err(RelayError::Failed(error)) if error.kind() == FaultKind::Invalid => {
                 let _ = self.commit_or_abort(consumer);
                 Err(error.into())
             }

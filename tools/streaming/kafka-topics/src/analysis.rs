@@ -100,9 +100,11 @@ impl<'a> Analyst<'a> {
             return Ok(Report { gap: Some(gap), ..Report::default() });
         };
 
+        // For each table of the query: its columns, `None` if it does not exist, or the reason why they are unknown.
         let mut found = BTreeMap::new();
         for (name, input) in &query.from {
             match self.topic_columns(&input.topic) {
+                // The document declares the columns of this input.
                 Err(_) if !input.columns.is_empty() => {}
                 result => _ = found.insert(name, result),
             }

@@ -19,6 +19,13 @@ const RECORD: Rule = Rule::new(
 )
 .fix("kafka-topics apply");
 
+/// Drops the logins to former databases once no step is left over. They are recorded only to drop such a step's slot.
+fn forget_unneeded_databases(remains: &mut Vec<Remains>, left_overs: &[LeftOver]) {
+    if !left_overs.iter().any(|left_over| matches!(left_over, LeftOver::Step(_))) {
+        remains.retain(|it| !matches!(it, Remains::Database { .. }));
+    }
+}
+
 /// The comparison of a document with the applied one.
 pub(crate) struct DocumentPlan<'a> {
     pipeline: &'a Pipeline,
@@ -51,9 +58,7 @@ impl<'a> DocumentPlan<'a> {
 
         let mut remains = left_overs::remains(pipeline, &captured, applied, connection, cluster)?;
         let left_overs = left_overs::find(pipeline, &captured, &remains, connection, cluster)?;
-        if !left_overs.iter().any(|left_over| matches!(left_over, LeftOver::Step(_))) {
-            remains.retain(|it| !matches!(it, Remains::Database { .. }));
-        }
+        forget_unneeded_databases(&mut remains, &left_overs);
 
         let desired = Applied { document: applied::document_of(pipeline)?, remains };
         let is_recorded = desired.remains == applied.remains
@@ -152,9 +157,7 @@ impl<'a> DocumentPlan<'a> {
             })?;
         }
 
-        if !self.left_overs.iter().any(|left_over| matches!(left_over, LeftOver::Step(_))) {
-            self.desired.remains.retain(|it| !matches!(it, Remains::Database { .. }));
-        }
+        forget_unneeded_databases(&mut self.desired.remains, &self.left_overs);
         Ok(())
     }
 }

@@ -125,7 +125,7 @@ fn compare_capture(before: &Capture, step: &CapturedStep, has_new_database: bool
     findings
 }
 
-/// An entry of `rules` may have the table's schema, and quotes.
+/// Returns the rules of a table. Its entry in `rules` may have the table's schema, and quotes.
 pub(crate) fn rules_of(capture: &Capture, table: &str) -> TableRules {
     let is_entry = |entry: &&String| {
         let name = entry.replace('"', "");
@@ -134,6 +134,7 @@ pub(crate) fn rules_of(capture: &Capture, table: &str) -> TableRules {
     capture.rules.keys().find(is_entry).map_or_default(|entry| capture.rules[entry].clone())
 }
 
+/// Returns a finding with the columns that the `old` rules hide and the `new` ones publish, if there are any.
 /// `read` has the columns that were last read. Without it, only those that the rules name are known.
 fn visible_columns(
     target: &str,
@@ -168,7 +169,7 @@ fn public_columns(rules: &TableRules, names: &BTreeSet<&str>) -> BTreeSet<String
     ColumnTrace::new(&rules.clean, &table).public_columns().into_iter().map(str::to_owned).collect()
 }
 
-/// Returns each query that has taken the topic of one whose name is gone, after that one.
+/// Returns the old and the new query of each rename: a new name writes the topic of a query whose name is gone.
 pub(crate) fn renamed_queries<'a>(old: &'a Pipeline, new: &'a Pipeline) -> Vec<(&'a Query, &'a Query)> {
     let mut pairs = Vec::new();
     for query in new.queries.iter().filter(|query| old.step(&query.name).is_none()) {

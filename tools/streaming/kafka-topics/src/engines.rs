@@ -55,7 +55,8 @@ pub(crate) struct Comparison {
 }
 
 pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster) -> cli::Result<Comparison> {
-    // Each step comes with a topic that has messages if the native engine has run it.
+    // For each step: its name, its engine, the topic that it writes, and a topic that has messages if the native engine
+    // has run it.
     let sources = pipeline.sources.iter().map(|step| {
         (
             &step.name,
@@ -76,11 +77,12 @@ pub(crate) fn compare(pipeline: &Pipeline, recorded: &Engines, cluster: &Cluster
 
     let mut comparison = Comparison { desired: recorded.clone(), ..Comparison::default() };
     for (name, engine, topic, native_topic) in sources.chain(windows) {
+        // A step without a record counts as native.
         let old = comparison
             .desired
             .steps
             .remove(name)
-            // A source that NiFi runs gets a new name to be read again.
+            // A source that NiFi runs is renamed to have it read again, so its record is also found by its topic.
             .or_else(|| recorded.steps.values().find(|old| engine == "nifi" && old.topic == *topic).cloned())
             .unwrap_or(StepEngine { engine: NATIVE.to_owned(), topic: native_topic });
 

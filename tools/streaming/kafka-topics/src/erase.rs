@@ -125,6 +125,7 @@ impl Erasure<'_> {
         self.require_absence(&watch)?;
         self.wait_for_readers()?;
 
+        // All that is published after these cuts lacks the row, so the messages before them can go.
         let replaced_after_ms = now_ms();
         let (emptied, compacted) = self.scope.all_topics();
         let cuts = self.logs.roll(&[&emptied[..], &compacted[..]].concat())?;
@@ -195,7 +196,7 @@ impl Erasure<'_> {
         Ok(())
     }
 
-    /// Returns the groups of which one shows a step's progress in a topic. A query is asked instead.
+    /// Returns the groups of which one shows a step's progress in a topic. A query has none: see [`Self::ask`].
     fn groups_of(&self, step: &Step, topic: &String) -> Vec<String> {
         let pipeline = self.pipeline;
         match step.kind {
@@ -236,7 +237,7 @@ impl Erasure<'_> {
         let Some(step) = pipeline.step(&query.name) else { return Ok(()) };
         let subject = format!("the job of {}", query.name);
 
-        // A group holds one request.
+        // A new request would overwrite one that the job has not taken yet.
         self.wait(&subject, || Ok(!queries::has_request(pipeline, query, cluster)?))?;
         let id = queries::request(pipeline, query, connection, task)?;
         self.wait(&subject, || Ok(queries::report(pipeline, &step, cluster)?.request >= id))

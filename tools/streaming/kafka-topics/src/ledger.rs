@@ -151,7 +151,8 @@ impl Ledger {
         let (entry_pipeline, topic) =
             key.split_once('/').map_or((key, None), |(entry_pipeline, topic)| (entry_pipeline, Some(topic)));
         if entry_pipeline != pipeline {
-            // An entry that this release cannot read must not stop all other pipelines.
+            // An entry that this release cannot read must not stop all other pipelines. To be safe, an unreadable claim
+            // counts as that of the topic's creator.
             let ledger = self.other_pipelines.entry(entry_pipeline.to_owned()).or_default();
             if ledger.load_entry(entry_pipeline, Some(key.as_bytes()), value).is_err()
                 && let Some(topic) = topic

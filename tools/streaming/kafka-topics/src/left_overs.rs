@@ -54,6 +54,7 @@ impl LeftOver {
             Self::Step(step) => {
                 let slot = step.slot().and_then(|identity| identity.rsplit('/').next());
                 let topics: Vec<_> = step.state.source.positions.keys().map(String::as_str).collect();
+                // Only a source has a checkpoint. Its topic is a declared one, which is not removed with it.
                 let topics = if step.state.checkpoint.is_some() {
                     String::new()
                 } else {
@@ -94,7 +95,8 @@ pub(crate) fn find(
     for (capture, step) in &captured.0 {
         for (name, table) in step.tables() {
             let is_selected = step.capture.may_include(name);
-            // The capture marks one that another spelling excludes, and unmarks one that is selected again.
+            // `may_include` misses an exclusion that spells the name differently, but the capture then marks the table.
+            // It removes the mark only when it runs, so a table that the document names again is not left over.
             let is_left_over = !is_selected || table.is_left_over && !step.capture.tables.contains(name);
             if is_left_over && !matches!(cluster.topic(&table.topic), Err(kafka::Error::NoSuchTopic(_))) {
                 left_overs.push(LeftOver::Table {
@@ -189,7 +191,7 @@ fn keep_unused(remains: &mut Remains, pipeline: &Pipeline, captured: &Captured) 
             let former = parse_sink(sink)?;
             for current in pipeline.sinks.iter().filter(|current| has_same_place(current, &former)) {
                 let copied = captured.copied_topics(pipeline, current);
-                // The one table of a step takes any topic.
+                // A sink with a single table uses that table, whichever topics it reads now.
                 topics.retain(|topic| !copied.contains(topic) && !has_one_table(current));
             }
             Ok(!topics.is_empty())

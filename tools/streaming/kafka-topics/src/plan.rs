@@ -401,6 +401,7 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
         match (&applied_change.before, &applied_change.after, current_topic) {
             // The change was never applied, or has already been reverted by other means.
             (None, _, None) | (_, None, Some(_)) | (Some(_), Some(_), None) => continue,
+            // The apply has created the topic. It is deleted, unless it has got messages or other settings.
             (None, _, Some(current_topic)) if current_topic.message_count > 0 => {
                 plan.refuse(
                     &applied_change.topic,
@@ -432,6 +433,7 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
                 continue;
             }
             (None, _, Some(current_topic)) => inverse_change.before = Some(current_topic.spec.clone()),
+            // The apply has updated the topic. Only the settings that it has changed are restored.
             (Some(before), Some(after), Some(current_topic)) => {
                 let changed_settings = applied_change.changed_settings();
                 let foreign_setting = changed_settings.keys().find(|name| {
@@ -479,6 +481,7 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
                 inverse_change.before = Some(current_topic.spec.clone());
                 inverse_change.after = Some(restored_spec);
             }
+            // The apply has deleted the topic, and the inverse change creates it again.
             (Some(_), None, None) => {}
         }
 

@@ -28,7 +28,8 @@ pub(crate) fn definitions(pipeline: &Pipeline) -> Definitions {
     pipeline.queries.iter().map(|query| (query.name.clone(), definition(pipeline, query))).collect()
 }
 
-/// Returns a finding for each edited query, and the definitions to record. These keep each one that needs a rebuild.
+/// Returns a finding for each edited query, and the definitions to record. A query that needs a rebuild keeps its old
+/// definition there, so that its finding stays.
 pub(crate) fn compare(
     pipeline: &Pipeline,
     recorded: &Definitions,
@@ -72,7 +73,8 @@ pub(crate) fn check_rebuild(pipeline: &Pipeline, query: &Query, cluster: &Cluste
         return Err(Error::invalid(context, reason).hint("give it a new topic first"));
     }
 
-    // The job waits for the next snapshot of a table, and the query before it writes all its results again.
+    // An input needs all its messages unless it is a table whose rows come again: with the next snapshot, or because
+    // the query that writes it repeats its results.
     let needs_all = |input: &&pipeline::QueryInput| {
         let graph = pipeline.graph();
         let comes_again =

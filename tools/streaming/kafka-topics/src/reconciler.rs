@@ -264,6 +264,8 @@ impl Reconciler {
         out.emit_findings(document.left_over_findings())
     }
 
+    /// Changes the topics, unless anything is refused. The journal is written before the changes, and marked as done
+    /// only once they are in effect, so that the next apply or an undo finds those of a killed run.
     fn apply_topics(
         &self,
         mut ledger: Ledger,
@@ -292,13 +294,10 @@ impl Reconciler {
         }
 
         out.emit_findings(replication::findings(&self.pipeline, &self.cluster, &state.topics)?)?;
-        for query in self
-            .pipeline
-            .queries
-            .iter()
-            .filter(|query| permissions.adopt && state.topics.contains_key(&query.to))
-        {
-            queries::request(&self.pipeline, query, &self.connection, &Task::Adopt)?;
+        if permissions.adopt {
+            for query in self.pipeline.queries.iter().filter(|query| state.topics.contains_key(&query.to)) {
+                queries::request(&self.pipeline, query, &self.connection, &Task::Adopt)?;
+            }
         }
 
         if engines.desired != ledger.engines {

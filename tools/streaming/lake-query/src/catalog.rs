@@ -199,6 +199,7 @@ pub(crate) fn print_ddl(selection: &TableSelection, stop: &Arc<StopSignal>, out:
 
 /// Prints one request body of `QuickSight`'s `CreateDataSet` for each table.
 pub(crate) fn print_data_sets(args: &DataSetArgs, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
+    // An ARN is `arn:PARTITION:SERVICE:REGION:ACCOUNT:RESOURCE`, and an account ID has twelve digits.
     let account_id = args
         .source
         .split(':')

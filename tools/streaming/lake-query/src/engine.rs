@@ -142,6 +142,7 @@ fn with_aliases(schema: &Schema, aliases: &BTreeMap<String, String>) -> SchemaRe
 
 /// Converts an error from reading the lake, keeping its kind: a corrupt file is a permanent error.
 fn lake_read_error(error: &lake::iceberg::Error) -> Error {
+    // Passing the error through `invalid` formats it as the commands format every other error.
     let message = Err::<(), _>(error).invalid("").map_or_else(|error| error.to_string(), |()| String::new());
     match error.kind() {
         FaultKind::Unavailable => Error::unavailable("reading the lake", message),

@@ -142,6 +142,7 @@ fn live_row_count(scan: &ScanFile) -> usize {
     to_usize(scan.file.record_count) - scan.deleted_rows.len()
 }
 
+/// Selects the ranges of a file's rows between the deleted ones.
 fn live_rows(scan: &ScanFile) -> ParquetRowSelection {
     let row_count = to_usize(scan.file.record_count);
     let deleted = || scan.deleted_rows.iter().copied().map(to_usize);

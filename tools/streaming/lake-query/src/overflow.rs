@@ -48,6 +48,7 @@ impl AggregateUDFImpl for WideningAggregate {
     }
 
     fn coerce_types(&self, types: &[DataType]) -> Result<Vec<DataType>> {
+        // A sum has ten digits more than its input, and the two decimal types hold at most 38 and 76.
         match types {
             [integer] if integer.is_integer() && self.name() == "sum" => {
                 Ok(vec![DataType::Decimal128(28, 0)])

@@ -39,7 +39,7 @@ pub(crate) struct PageArgs {
     catalog: lake_options::CatalogArgs,
 }
 
-/// A chart that fails is named on the page, and makes the answer no.
+/// Writes the page. A chart that fails is named on it, and the exit status is then 1.
 pub(crate) fn write(args: &PageArgs, stop: &Arc<StopSignal>) -> cli::Result {
     let pipeline = pipeline_options::read(&args.pipeline)?;
     let Some(settings) = &pipeline.page else {
@@ -144,6 +144,7 @@ fn steps(pipeline: &Pipeline, records: &[Value]) -> cli::Result<Page> {
             _ => step.inputs.iter().map(|topic| topic.as_str()).collect::<Vec<_>>().join(", "),
         };
 
+        // The worst state among the step's partitions.
         let state = ["expired", "ahead", "behind", "uncommitted", "caught_up"]
             .into_iter()
             .find(|state| lags.iter().any(|lag| lag["state"] == *state));

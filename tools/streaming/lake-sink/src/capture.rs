@@ -136,6 +136,7 @@ impl<'a> Tables<'a> {
             .hint("drop it, or use another `url`, `namespace` or `prefix`"));
         }
 
+        // If a rollback has left these very offsets, it is unknown which rows the table has, so it has no state.
         let json = own.filter(|own| lost.get(&self.input) != Some(own)).and_then(|own| own.batch);
         Ok(Some((table, json.as_deref().map(CopyState::from_json).transpose()?)))
     }
@@ -148,9 +149,11 @@ impl<'a> Tables<'a> {
         }
 
         // A table that cannot be loaded has a finding of its own.
-        let states = self.job.topics.iter().filter_map(|topic| self.load(topic).ok()??.1);
+        let tables = self.job.topics.iter().filter_map(|topic| self.load(topic).ok().flatten());
+        let states = tables.filter_map(|(_, state)| state);
         let mut declarations =
             states.filter_map(|state| Declaration::new(&state.columns, levels).ok()).peekable();
+        // Without any copy, there is nothing to report yet.
         declarations.peek()?;
         if declarations.any(|declaration| !declaration.definition().partitioning.is_empty()) {
             return None;

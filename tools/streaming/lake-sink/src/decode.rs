@@ -117,6 +117,7 @@ impl MessageDecoder {
             return loader.reject_row(topic, partition, &row, 0, InvalidRow { field: None, reason });
         }
 
+        // A message that decoding has not changed is written as it is. A decoded one needs a new line as its origin.
         let (RowOrigin::Line { name, .. }, true) = (row.origin, decoded != raw) else {
             let headers = message.headers.iter().map(|(name, value)| (&**name, value.as_deref()));
             let marked = mark_json_nulls(row.value, headers);

@@ -45,7 +45,8 @@ pub(crate) fn load(
         return result;
     }
 
-    // The lake may have this file from a time when a column had another type, or none. Nothing was written yet.
+    // The table's types decide how CSV becomes lines. The lake may have got this file when a column had another type or
+    // none, and then its checksum is that of other lines. Nothing was written yet, so try again without these types.
     loader.run().counts = Counts::default();
     let mut resume_state = ResumeState::new(loader, args, None);
     let rows = args.row_input.open(input, stop)?.quiet();
@@ -265,12 +266,14 @@ struct ResumeState {
     source: String,
     /// The offset of the input's first row.
     base_offset: u64,
+    /// The offset before which the lake has the rows; `u64::MAX` if it has the whole batch.
     stored_end_offset: u64,
     last_sha256: Option<String>,
     /// The checksum of the lines that the lake has; `None` in a lake of an earlier release.
     stored_checksum: Option<Checksum>,
     /// The checksum of the source's lines so far; `None` if they are appended to lines that have none.
     checksum: Option<Checksum>,
+    /// Whether the input is known to be the one whose rows the lake has, or needs no such proof.
     is_verified: bool,
     is_csv: bool,
 }

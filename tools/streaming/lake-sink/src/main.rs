@@ -460,7 +460,7 @@ fn check(job: &Job, catalog: &Catalog, args: &Args, out: &mut Out) -> cli::Resul
 
     #[cfg(not(minimal_build))]
     if let Err(error) = &result
-        && error.status() == 2
+        && error.kind() == fault::FaultKind::Invalid
         && topics::are_unused(job, args) == Some(true)
     {
         cli::info("nothing to check: the step's topics have had no row yet");

@@ -328,7 +328,8 @@ impl Session<'_> {
         self.consumer.assign(&offsets).map_err(map_kafka_error(self.reader.context))
     }
 
-    /// Commits the rows that were read, unless another member has their partitions already, and returns these.
+    /// Commits the rows that were read, unless another member has their partitions already. Then gives the
+    /// partitions back to the group.
     fn revoke(&mut self, loader: &mut Loader) -> cli::Result<()> {
         if !self.consumer.is_assignment_lost() {
             loader.commit_all(CommitTrigger::Early)?;
@@ -365,6 +366,7 @@ impl Session<'_> {
             let marks = read_marks(message);
             match snapshots.route(partition.partition, offset, marks.as_ref()) {
                 Route::Defer => return Ok(()),
+                // The message belongs to a snapshot whose start was not read.
                 Route::Follow if topic.plan.has_only_snapshots && marks.is_some() => {
                     let failure = self.reader.missed_start_error(loader.run().job, &partition);
                     snapshots.require_snapshot(partition.partition, offset, failure);
@@ -395,7 +397,8 @@ impl Session<'_> {
         state.is_at_eof = true;
         state.next_offset = state.next_offset.max(offset);
 
-        // A source's last row is followed by the marker of its transaction, and may stay the last until it expires.
+        // A source's last row is followed by the marker of its transaction. The table's offset must pass that marker,
+        // or its expiry would look like a gap.
         let plan = &self.assignment.topics[&partition.topic].plan;
         if plan.has_marks && !plan.has_only_snapshots && !is_deferred {
             let passed = state.next_offset.min(state.end_offset.unwrap_or(i64::MAX));

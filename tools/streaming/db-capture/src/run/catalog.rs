@@ -10,7 +10,7 @@ use streaming_records::{Bookmark, Relation};
 
 use super::{Failure, Run, Table};
 
-/// The positions of all tables are one message.
+/// The limit of tables in a capture, since the positions of all of them must fit into one message.
 pub(super) const MAX_TABLES: usize = 2000;
 /// How long a dropped table is named by the health check, and keeps its topic.
 const DROPPED_TABLE_RETENTION_MS: u64 = 7 * 86_400_000;
@@ -98,7 +98,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// The log may still have changes of a table that is gone.
+    /// Whether the document selects a table. One that the database no longer has counts if its name is included, since
+    /// the log may still have changes of it.
     fn is_selected(&self, name: &str) -> bool {
         match self.selection.tables.get(name) {
             None | Some(Decision::Missing(_)) => self.job.capture.may_include(name),

@@ -76,6 +76,7 @@ impl Run<'_> {
         Ok(is_busy)
     }
 
+    /// Whether there is a request for a snapshot that neither the last snapshot nor the current one serves.
     fn is_cursor_requested(&self, source: &Source) -> bool {
         let state = &self.tables[&source.table].state;
         let served = match &state.phase {
@@ -111,6 +112,8 @@ impl Run<'_> {
         }
     }
 
+    /// Starts a read at the checkpoint, or at the first row if a snapshot is due. Checks the table's columns, and gives
+    /// the table its publisher.
     fn open_cursor(&mut self, source: &Source, is_requested: bool) -> cli::Result<Box<Read>> {
         let name = &source.table;
         let starts_over =
@@ -245,6 +248,8 @@ impl Run<'_> {
         Ok(has_more)
     }
 
+    /// Ends a read that has reached the last row: completes a snapshot, compares the earlier rows if that is needed,
+    /// and stores the table's problem. Returns the next state of the cursor.
     fn end_read(&mut self, source: &Source, read: Read) -> cli::Result<Cursor> {
         let name = &source.table;
         let mut problem = find_unread_rows(&read);
@@ -304,12 +309,14 @@ impl Run<'_> {
         }
 
         let state = &self.tables[name].state;
-        // A copy that an earlier release has filled may keep rows that the table has lost, and be meant to.
+        // Only a read from the first row stores `settings`. Without them, an earlier release has filled the copies.
+        // Such a copy may keep rows that the table has lost, and be meant to.
         let has_published_all = !state.settings.is_empty();
         let changed_rows = Problem::new(
             "rows behind its cursor were edited or deleted, and its copies still have them as they were",
             format!("{DECLARE_HINT}; this replaces the copies: {}", self.job.resnapshot_command(name)),
         );
+        // An earlier comparison has found this already.
         if state.phase.problem().is_some_and(|problem| problem.message == changed_rows.message) {
             return Ok(Comparison::Failed(changed_rows));
         }

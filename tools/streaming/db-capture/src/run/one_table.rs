@@ -50,6 +50,7 @@ impl<'a> OneTable<'a> {
 }
 
 impl Run<'_> {
+    /// Continues the table of a source from the state topic, or from an imported state file.
     /// `lost` is the reason why the stored position in the log is of no use.
     pub(super) fn open_one_table(&mut self, lost: Option<&str>) -> Result<(), Failure> {
         let Some(source) = self.job.source else { return Ok(()) };
@@ -67,7 +68,7 @@ impl Run<'_> {
         self.check_description(source)?;
         self.adopt_log_position(source)?;
 
-        // Only a snapshot's first message has the number 0.
+        // This stands for the last message, so the next one gets the number 1. Only a snapshot starts with 0.
         let snapshot = self.tables[name].state.snapshot;
         self.state.positions.entry(source.to.clone()).or_insert(Position { snapshot, number: 0 });
 
@@ -92,6 +93,7 @@ impl Run<'_> {
         let Some(one_table) = &mut self.one_table else { return Ok(()) };
         let is_first_run = one_table.checkpoint.of.is_empty();
 
+        // A new value of the document's key `resnapshot` counts as a request.
         let has_new_text =
             source.resnapshot.is_some() && source.resnapshot != one_table.checkpoint.resnapshot;
         one_table.checkpoint.resnapshot.clone_from(&source.resnapshot);
@@ -189,7 +191,7 @@ impl Run<'_> {
         )
     }
 
-    /// Fails if the topic is keyed by what was the table's key, and is not any more.
+    /// Records the table's key in the checkpoint. Fails if the topic is keyed by a former key of the table.
     pub(super) fn check_topic_key(&mut self, columns: &SourceColumns, is_requested: bool) -> cli::Result<()> {
         let Some(OneTable { source, topic, checkpoint, .. }) = &mut self.one_table else { return Ok(()) };
         database::remember_key(checkpoint, &columns.key);

@@ -81,6 +81,7 @@ impl Run<'_> {
 
         for (name, lines, columns) in batches {
             let Some(table) = self.tables.get_mut(&name) else { continue };
+            // `None` means that the snapshot under way cannot take these changes.
             let lines = match &mut table.snapshot {
                 Some(_) if columns != table.state.columns => None,
                 Some(Snapshot { chunks: Some(chunks), .. }) => chunks.sort(&lines),
@@ -123,7 +124,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns what can be sent now.
+    /// Applies the rules, and returns what can be sent now. During a snapshot, the changes from the log are held for
+    /// its end instead, and only their rejects are returned.
     fn clean(
         &mut self,
         name: &str,

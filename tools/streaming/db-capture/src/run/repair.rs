@@ -59,6 +59,7 @@ impl Run<'_> {
         });
 
         let Some((sink, name, suspects)) = waiting else { return Ok(false) };
+        // `None` makes the verdict void, so that copy-diff compares the range again.
         let wrong = match self.find_wrong_keys(&name, &suspects) {
             Err(Failure::Other(error)) if !self.stop.is_requested() => {
                 cli::warn(format!("{name}: {error}"));
@@ -81,7 +82,8 @@ impl Run<'_> {
             return Ok(true);
         }
 
-        // A record that belongs to no transaction has the same `src` as the truncate record.
+        // A surplus row gets a delete, which belongs to no transaction. Its `src` is taken from the end of the truncate
+        // record, which has the position at which the rows were read.
         let (_, source) = truncate.split_once(r#""after":null"#).unwrap_or_default();
         let to_record = |(key, versions): (String, Versions)| match versions.table {
             Some(record) => record,
@@ -157,6 +159,7 @@ impl Run<'_> {
             }
         }
 
+        // A key that neither side has is no difference.
         keys.retain(|_, versions| versions.copy.is_some() || versions.table.is_some());
         let is_known = self.drop_changed_keys(name, &columns, offset, &mut keys)?.is_some();
         if !is_known {
@@ -165,7 +168,8 @@ impl Run<'_> {
         Ok(Some((keys, String::from_utf8_lossy(&rows.first_line()).into_owned())))
     }
 
-    /// Publishes all changes so far, and removes the keys that the topic has from an offset on. Returns its end.
+    /// Publishes all changes so far, and removes the keys that the topic has from an offset on. Returns the topic's end
+    /// offset, or `None` if the topic does not show all changes of the table since `offset`.
     fn drop_changed_keys(
         &mut self,
         name: &str,

@@ -84,6 +84,7 @@ impl Run<'_> {
             return Some("the action of a foreign key may have changed it");
         }
 
+        // The ID of a snapshot is the time of its start.
         let is_old = if self.job.is_bounded {
             table.attempts == 0
         } else {
@@ -101,7 +102,8 @@ impl Run<'_> {
         }
         let is_refused =
             table.state.phase.problem().is_some_and(|problem| problem.transient_since_ms.is_none());
-        table.attempts < if is_refused { 1 } else { MAX_BOUNDED_ATTEMPTS }
+        let max_attempts = if is_refused { 1 } else { MAX_BOUNDED_ATTEMPTS };
+        table.attempts < max_attempts
     }
 
     fn try_snapshot(&mut self, name: &str, reason: &str) -> cli::Result<()> {
@@ -124,7 +126,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Keeps the snapshots that cascades cause to a small share of the time. The last one has the ID `id`.
+    /// Keeps the snapshots that cascades cause to a small share of the time. `id` is the ID of the last one, which
+    /// is the time of its start.
     pub(super) fn postpone_cascades(&mut self, name: &str, id: u64) {
         if self.job.is_bounded {
             return;
@@ -134,8 +137,8 @@ impl Run<'_> {
         self.table(name).cascades_wait_until = Some(Instant::now() + pause);
     }
 
-    /// Delays the next attempt. One that has waited for a lock has held up all tables, so it gets only a small share of
-    /// the time.
+    /// Delays the next attempt. An attempt that has `waited` for a lock has held up all tables meanwhile, so the delay
+    /// grows by ten times as much.
     pub(super) fn postpone(&mut self, name: &str, waited: Duration) {
         let delay = RETRY_DELAY.min(self.job.capture.snapshot_interval().into());
         self.table(name).not_before = Some(Instant::now() + delay + waited * 10);

@@ -1,4 +1,8 @@
 //! Publishes the rows of a table's snapshot, and then the changes that have waited for them.
+//!
+//! The last message of a snapshot carries its end mark, so the publisher always holds back the latest record. A commit
+//! in the middle of a snapshot therefore stores that record with the progress, and a run that continues the snapshot
+//! gives it to its own publisher first.
 
 mod start;
 
@@ -9,6 +13,7 @@ use cleaner::Cleaned;
 use cli::{Context, Error};
 use database::ReadOptions;
 use database::capture::TableSnapshot;
+use fault::FaultKind;
 use streaming_records::{Bookmark, KeyRange};
 
 use super::publish::Origin;
@@ -22,7 +27,7 @@ const CONTEXT: &str = "taking its snapshot";
 /// The rows of the first chunk. Later ones get as many as can be published in about `CHUNK_TIME`.
 const FIRST_CHUNK_ROWS: u32 = 20_000;
 const CHUNK_TIME: Duration = Duration::from_millis(500);
-/// The size of a last record that the state does not take.
+/// The size limit of the held-back record in the state. While it is larger, no later run could continue the snapshot.
 const MAX_STORED_RECORD_BYTES: usize = 200_000;
 
 pub(super) struct Snapshot {
@@ -52,17 +57,32 @@ impl Snapshot {
         self.chunks.is_some() && matches!(self.stage, Stage::Reading(..))
     }
 
+    /// Whether it is known where the remaining rows start: after a whole chunk, or without chunks, after a stored row.
+    fn is_resumable(&self) -> bool {
+        match self.stage {
+            Stage::Paused => self.chunks.is_some() || self.progress.after.is_some(),
+            Stage::Reading(..) => self.chunks.is_none() && self.progress.after.is_some(),
+            Stage::Changes => false,
+        }
+    }
+
     /// Returns what the next run needs to continue from here, if it can.
     pub(super) fn to_partial(
         &self,
         publisher: &Publisher,
         bookmark: Option<&Bookmark>,
     ) -> Option<PartialSnapshot> {
-        let chunk = match (&self.stage, &self.chunks) {
-            (Stage::Paused, Some(chunks)) => Some((chunks.range.clone(), bookmark?.clone())),
-            (Stage::Paused | Stage::Reading(..), None) if self.progress.after.is_some() => None,
-            _ => return None,
-        };
+        if !self.is_resumable() {
+            return None;
+        }
+
+        let mut chunk = None;
+        if let Some(chunks) = &self.chunks {
+            // The table's changes continue from the bookmark, so chunks are of no use without it.
+            let bookmark = bookmark?;
+            chunk = Some((chunks.range.clone(), bookmark.clone()));
+        }
+
         let record = publisher.held_record().filter(|record| record.len() <= MAX_STORED_RECORD_BYTES)?;
         let last_record = String::from_utf8(record.to_vec()).ok()?;
         Some(PartialSnapshot { last_record, chunk, held_changes: self.held.stored, ..self.progress.clone() })
@@ -90,6 +110,7 @@ impl Run<'_> {
 
         let mut publisher = self.new_publisher(name, &state.topic, &state.columns, position.next())?;
         publisher.continue_snapshot();
+        // The earlier run has not sent this record. The new publisher holds it back in turn, until the next one comes.
         let last_record = Cleaned { lines: progress.last_record.clone().into_bytes(), rejects: Vec::new() };
         publisher.publish(self.broker, last_record)?;
 
@@ -136,9 +157,9 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Keeps a snapshot for a later attempt.
+    /// Keeps a snapshot for a later attempt, if a retry may end the error. Otherwise the table fails.
     fn pause_snapshot(&mut self, name: &str, error: Error, waited: Duration) -> cli::Result<()> {
-        if self.stop.is_requested() || error.status() != 3 {
+        if self.stop.is_requested() || error.kind() != FaultKind::Unavailable {
             return self.fail_table(name, error);
         }
 
@@ -169,6 +190,8 @@ impl Run<'_> {
         let Some(snapshot) = self.snapshot_of(name) else { return Ok(()) };
         snapshot.stage = Stage::Reading(Box::new(rows), Instant::now());
         if let Some((chunks, range)) = snapshot.chunks.as_mut().zip(range) {
+            // The new transaction may or may not see the changes that the log has not given yet. Those that arrive
+            // between `begin` and `settle` become corrections of the chunk's rows. It sees none of the later ones.
             chunks.begin(range);
             self.read_log_to_end()?;
             if let Some(Snapshot { chunks: Some(chunks), .. }) = self.snapshot_of(name) {
@@ -178,7 +201,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns `None` if the table must be read in another way now.
+    /// Opens the next chunk, with its range, or without chunks all rows after the last one. Returns `None` if the table
+    /// can no longer be read in that way.
     fn read_rest(&mut self, name: &str) -> database::Result<Option<(TableSnapshot, Option<KeyRange>)>> {
         let options = self.source.read_options(name, &self.rules(name).columns);
         let Some(Snapshot { progress, chunks, chunk_rows, .. }) = &self.tables[name].snapshot else {
@@ -197,8 +221,8 @@ impl Run<'_> {
         Ok(rows.map(|rows| (rows, Some(range))))
     }
 
-    /// Whether a snapshot that is read whole can continue after its last row. That row's key is stored, so it must be
-    /// public.
+    /// Whether a snapshot that is read whole can continue after its last row. That row's key is stored in the state
+    /// topic, so no rule may hide or change it.
     fn can_continue_after_row(&self, name: &str) -> bool {
         let key = &self.tables[name].state.columns.key;
         let is_public = !key.is_empty() && key.iter().all(|column| self.rules(name).keeps_unchanged(column));

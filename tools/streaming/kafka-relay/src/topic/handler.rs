@@ -113,8 +113,8 @@ impl Handler for Relay<'_, '_> {
 }
 
 impl GroupMember for Relay<'_, '_> {
-    /// `Relay::commit` recovers from the other setbacks at once, since a revocation or the end of the run follows it
-    /// even then.
+    /// Only fencing is left to the loop. `Relay::commit` itself recovers from a rebalance and from a lost coordinator,
+    /// since the revocation or the end of the run that has called it must still follow.
     fn setback(error: &RelayError) -> Option<Setback> {
         match error {
             RelayError::Fenced(_) => Some(Setback::Fenced),

@@ -46,6 +46,7 @@ impl RowKey {
         let mut key = self.clone();
         for rule in rules.iter().cloned().flat_map(Rule::split) {
             let names_column = |path: &pipeline::clean::FieldPath| key.has_column(path.top_level_name());
+            // Reduce the rule to its effect on the key, and skip it if it has none.
             let rule = match rule {
                 Rule::Keep(paths) if paths.iter().filter(|path| names_column(path)).count() < key.0.len() => {
                     return Ok(None);
@@ -60,6 +61,7 @@ impl RowKey {
                 _ => continue,
             };
 
+            // Apply it to a row that consists of the key alone.
             let row: Map<_, _> =
                 key.0.iter().map(|(name, value)| (name.clone(), Value::from(&**value))).collect();
             let mut cleaner = TableCleaner::new(&[rule], &SourceColumns::default(), &cli::read_secret_bytes)?;

@@ -153,6 +153,7 @@ impl<'a> Logs<'a> {
                 originals.insert(topic, self.own_settings(topic, &[SEGMENT_AGE])?);
             }
         }
+        // An interrupted run may have left its own value. The document's value is then the one to restore.
         for (topic, settings) in &mut originals {
             if settings[SEGMENT_AGE].as_deref() == Some(ROLL_AGE_MS) {
                 let declared =
@@ -184,7 +185,7 @@ impl<'a> Logs<'a> {
         producer.init_transactions().context(context)?;
         std::thread::sleep(ROLL_DELAY);
 
-        // No step reads the messages of an aborted transaction.
+        // A message in each partition makes the broker start a segment. The transaction is aborted, so no step sees it.
         let mut cuts = BTreeMap::new();
         producer.begin().context(context)?;
         for topic in topics {

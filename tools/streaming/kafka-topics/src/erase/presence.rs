@@ -9,7 +9,7 @@ use super::key::RowKey;
 use super::log::{Logs, Offsets};
 use super::scope::Place;
 
-/// The last word of a topic about a row. A partition with a later variant decides.
+/// What the latest messages show about a row. If the partitions disagree, the variant that is declared last wins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Presence {
     /// No message tells.
@@ -20,6 +20,7 @@ pub(super) enum Presence {
     Present,
 }
 
+/// What the messages of one partition have shown so far.
 #[derive(Default)]
 struct Lane {
     presence: Presence,

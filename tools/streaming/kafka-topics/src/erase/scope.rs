@@ -173,10 +173,12 @@ impl<'a> Scope<'a> {
         let mut pending = vec![first];
         for query in &pipeline.queries {
             let mut lookups = query.lookups.values();
-            if !lookups.any(|it| {
-                it.database.as_deref() == Some(database) && it.table == table
-                    || it.lake.is_some() && it.table == copy
-            }) {
+            let looks_up_table = lookups.any(|it| {
+                let is_in_database = it.database.as_deref() == Some(database) && it.table == table;
+                let is_in_lake = it.lake.is_some() && it.table == copy;
+                is_in_database || is_in_lake
+            });
+            if !looks_up_table {
                 continue;
             }
 
@@ -191,6 +193,7 @@ impl<'a> Scope<'a> {
             }
         }
 
+        // A topic that several paths reach keeps its greatest depth, so that it is sorted after all its inputs.
         while let Some(place) = pending.pop() {
             if scope.places.iter().any(|known| known.topic == place.topic && known.depth >= place.depth) {
                 continue;

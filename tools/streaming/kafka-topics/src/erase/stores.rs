@@ -59,7 +59,8 @@ impl Stores<'_> {
         Ok(vec![finding])
     }
 
-    /// Searches the rows of a store. After a snapshot it waits for one whose progress no group shows.
+    /// Whether a store has a row with the key. No consumer group shows the progress of a warehouse that loads from a
+    /// lake. So after a new snapshot, such a store is searched again and again until the row is gone.
     fn keeps_row(
         &self,
         sink: &Sink,
@@ -91,7 +92,8 @@ impl Stores<'_> {
         place: &Place,
         target: &str,
     ) -> cli::Result<Finding> {
-        // A warehouse reads the changes between the lake's snapshots.
+        // A warehouse reads the changes between the lake's snapshots, so these must stay until it has lost the row.
+        // `keeps_row` waits for that.
         for reader in &place.readers {
             if let pipeline::StepKind::Sink(sink @ Sink::Warehouse(warehouse)) = reader.kind
                 && warehouse.from == lake.name
@@ -174,6 +176,7 @@ impl Stores<'_> {
         // The store keeps the version of a deleted row, so that no older message brings it back.
         let fields: Vec<_> = [&store.pk].into_iter().chain(&store.sk).map(String::as_str).collect();
         let is_only_key = |key: &RowKey| fields.iter().all(|field| key.has_column(field));
+        // The marker's key is more than the row's key if it has another column, whose value it then keeps.
         let is_value = place.key.as_ref().is_some_and(|key| !is_only_key(key));
         let mut marker =
             ERASED.finding(&format!("{target}/marker"), if is_value { Status::Fail } else { Status::Warn });

@@ -17,6 +17,7 @@ use crate::loader::RowFitter;
 
 pub(super) const CONTEXT: &str = "writing to the lake";
 
+/// The result for one row. The error of a `Result` around it is a failure of the whole table.
 type Checked<T> = std::result::Result<T, InvalidRow>;
 
 /// The columns of a source, as those of a table.
@@ -193,6 +194,7 @@ impl CopyWriter {
     }
 
     fn apply_change(&mut self, change: &RowChange) -> Result<Checked<()>> {
+        // The log omits long values that did not change. Those of the key are copied from the old row.
         let (long_keys, unchanged): (Vec<_>, Vec<_>) =
             change.unchanged.iter().cloned().partition(|name| self.key.contains(name));
         let completed =
@@ -200,6 +202,7 @@ impl CopyWriter {
         let completed = completed.map(|(after, before)| copy_columns(after, before, &long_keys));
         let after = completed.as_deref().or(change.after.as_deref());
         let after = after.map(|row| self.table.with_json_nulls(row.into(), &change.json_nulls));
+        // This only checks the new row, and widens the table or substitutes values. It is written at the end.
         let row = after
             .as_deref()
             .map(|row| self.write(row, |table, row| Ok(table.check_row(row, &unchanged).map(drop))))
@@ -212,19 +215,17 @@ impl CopyWriter {
             (Err(error), _) | (_, Err(error)) => return Ok(Err(error)),
         };
 
-        if !unchanged.is_empty()
-            && !self
-                .table
-                .fetch(std::slice::from_ref(&old_key), |_| false)?
-                .values()
-                .any(|stored| stored.has_row)
-        {
-            return Ok(Err(InvalidRow {
-                field: None,
-                reason: "the update omits long values, and their row is missing".to_owned(),
-            }));
+        if !unchanged.is_empty() {
+            let found = self.table.fetch(std::slice::from_ref(&old_key), |_| false)?;
+            if !found.values().any(|stored| stored.has_row) {
+                return Ok(Err(InvalidRow {
+                    field: None,
+                    reason: "the update omits long values, and their row is missing".to_owned(),
+                }));
+            }
         }
 
+        // A delete, or an update that changes the key, removes the old row.
         let mut writes = Vec::new();
         if new.as_ref().is_none_or(|(key, _)| *key != old_key) {
             writes.push(KeyWrite { key: old_key.clone(), version: None, row: None, base: None });

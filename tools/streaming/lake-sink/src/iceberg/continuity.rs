@@ -63,6 +63,7 @@ impl Continuity {
         [follows_source, is_from_database]: [bool; 2],
         context: &str,
     ) -> cli::Result<()> {
+        // Only the first row after a rollback, and the first one of a new table, can reveal a gap.
         let lost = self.lost.remove(input);
         let is_first = !std::mem::replace(&mut self.has_history, true);
         let change = || change::read(row.value);
@@ -75,7 +76,9 @@ impl Continuity {
         }
 
         let is_message = matches!(row.identity, RowIdentity::Message(_));
+        let may_have_earlier_rows = || if is_message { row.offset > 0 } else { change().is_some() };
         match (lost, BatchId::current()?) {
+            // After a rollback, the messages continue beyond those that it has removed.
             (Some(lost), _) if is_message && row.offset >= lost.to => {
                 let reason = format!(
                     "the table was rolled back, and lacks messages of partition {input} before offset {}",
@@ -83,6 +86,7 @@ impl Continuity {
                 );
                 check_gap(context, &reason, "--in topic:NAME reads them again")
             }
+            // After a rollback, a batch must follow the last one that the table still has.
             (Some(lost), Some(batch)) if !is_message && lost.batch.is_some() => {
                 let held = held.and_then(|held| held.batch.as_deref()?.parse::<BatchId>().ok());
                 batch.check_follows(
@@ -90,11 +94,8 @@ impl Continuity {
                     context,
                 )
             }
-            (None, Some(batch))
-                if follows_source && if is_message { row.offset > 0 } else { change().is_some() } =>
-            {
-                batch.check_follows(0, context)
-            }
+            // A new table that follows its source must not miss earlier batches.
+            (None, Some(batch)) if follows_source && may_have_earlier_rows() => batch.check_follows(0, context),
             (None, Some(batch)) if is_from_database && batch.previous_number() > 0 => {
                 let message = format!(
                     "{context}: the table is new, and gets only the rows from batch {} on",

@@ -1,4 +1,9 @@
 //! Loads rows into Iceberg tables: one for each topic, with all its partitions in one snapshot.
+//!
+//! An *input* is a partition of a Kafka topic, or a named source of lines; the parameter `partition` stands for both.
+//! [`Loader::write_row`] skips a row that the table has, and collects rows as a sample while there is no table. Any
+//! other row goes through `apply`, which writes it, and `settle`, which counts it and moves its input's pending offsets
+//! past it. A commit stores the rows and these offsets together.
 
 mod convert;
 mod creation;
@@ -93,7 +98,7 @@ impl TopicState {
         self.substituted_rows = 0;
     }
 
-    /// Moves the offsets past the messages that are no rows. No row may wait.
+    /// Moves the offsets past the messages that are no rows. It must not be called while a row waits in `key_moves`.
     fn take_passed_offsets(&mut self) {
         for (input, offset) in std::mem::take(&mut self.passed) {
             let known = self.pending.get(&input).or_else(|| self.committed.get(&input));
@@ -306,6 +311,7 @@ impl<'a> Loader<'a> {
     /// Writes the rows that no longer wait for a key change.
     fn release_waiting(&mut self, index: usize, topic: &str, is_at_end: bool) -> cli::Result<()> {
         while let Some(release) = self.topics[index].key_moves.release(is_at_end) {
+            // A key change comes in the partitions of both keys. The first copy is applied, and its twin is skipped.
             let (first, twin) = match &release {
                 Release::Row(row) => (row, None),
                 Release::Pair(rows) => (&rows[0], Some(&rows[1])),
@@ -356,6 +362,7 @@ impl<'a> Loader<'a> {
         let is_skipped = matches!(outcome, Outcome::Skipped);
         let may_commit = match outcome {
             Outcome::Accepted => true,
+            // Debezium's next record may need a deleted row, so a commit follows these only once in 65,536 rows.
             Outcome::Deleted | Outcome::Skipped => self.topics[index].pending_rows.is_multiple_of(1 << 16),
             Outcome::Invalid(error) => return self.reject_row(topic, partition, row, 0, error),
             Outcome::Refused { reason, hint } => {
@@ -365,7 +372,11 @@ impl<'a> Loader<'a> {
 
         self.advance(index, partition, row)?;
         let state = &mut self.topics[index];
-        *if is_skipped { &mut state.skipped_rows } else { &mut state.pending_rows } += 1;
+        if is_skipped {
+            state.skipped_rows += 1;
+        } else {
+            state.pending_rows += 1;
+        }
 
         let is_full = state.writer.as_ref().is_some_and(TopicWriter::is_full);
         if may_commit && is_full && self.run.batch.is_none() {
@@ -399,7 +410,7 @@ impl<'a> Loader<'a> {
             }
 
             state.pending_rows = state.pending_rows.saturating_sub(1);
-            // The row of such a change is in the gap.
+            // This update omits unchanged values, and its row is missing. If gaps are accepted, it is skipped.
             if error.rule == Some("unchanged")
                 && !self.run.keeps_rejects()
                 && cli::skips_change(
@@ -427,7 +438,8 @@ impl<'a> Loader<'a> {
 
         let is_last = trigger == CommitTrigger::End || self.topics[index].postponements >= MAX_POSTPONEMENTS;
         // The offsets are past the changes already, so they cannot be committed without them.
-        if self.merge_changes(index, is_last).inspect_err(|_| self.topics[index].abandon())? {
+        let has_waiting = self.merge_changes(index, is_last).inspect_err(|_| self.topics[index].abandon())?;
+        if has_waiting {
             self.topics[index].postponements += 1;
             return Ok(());
         }

@@ -45,6 +45,7 @@ pub(crate) fn maintain(
         if stop.is_requested() {
             return Err(Error::unavailable(context, stop.reason()));
         }
+        // The last error is returned, and each earlier one becomes a warning.
         if let Err(error) = table_result
             && let Err(earlier) = std::mem::replace(&mut result, Err(error))
         {

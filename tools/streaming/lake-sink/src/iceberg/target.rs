@@ -32,7 +32,8 @@ pub(super) fn parse_version(text: &str) -> Result<Version> {
     text.parse().map_err(|()| damaged(change_merge::StateError::Damaged))
 }
 
-/// Whether another writer has only moved on in the log.
+/// Whether a commit may overwrite the `stored` state: it differs from `base`, the state that this writer has read, only
+/// in its latest change.
 fn may_replace(base: Option<&str>, stored: &str) -> bool {
     let base = base.map_or(Ok(State::default()), State::from_json);
     base.is_ok_and(|base| State::from_json(stored).is_ok_and(|stored| stored.is_equivalent(&base)))
@@ -43,6 +44,7 @@ impl TableTarget {
         Self { table, progress: None, relevant_deletions: Vec::new(), is_ordered: true, rejected: Vec::new() }
     }
 
+    /// Returns the state and the latest version, and loads them from the table on first use.
     fn progress(&mut self) -> Result<&mut (State, Version)> {
         if let Some(progress) = self.progress.take() {
             return Ok(self.progress.insert(progress));

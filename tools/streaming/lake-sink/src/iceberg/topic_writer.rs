@@ -20,6 +20,9 @@ const MAX_WAITING_BYTES: usize = 128 << 20;
 const EARLY_MERGE_BYTES: usize = 4 << 20;
 const EARLY_MERGE_BYTES_PER_ROW: usize = 24;
 
+/// A number of waiting records that is never reached, so that only their size decides.
+const NO_RECORD_LIMIT: usize = usize::MAX / 2;
+
 /// The property with the key that the source had at the last commit.
 const SOURCE_KEY: &str = "bareplane.source-key";
 
@@ -71,6 +74,7 @@ pub(super) struct TopicWriter {
     stores_wrapper: bool,
 }
 
+/// The result for one row. The error of a `Result` around it is a failure of the whole table.
 type Checked<T> = std::result::Result<T, InvalidRow>;
 
 pub(super) fn invalid(reason: impl std::fmt::Display) -> Outcome {
@@ -105,7 +109,7 @@ impl TopicWriter {
     /// Whether a commit is due.
     #[inline]
     pub(super) fn is_full(&self) -> bool {
-        self.target.table.is_full() || self.merger.has_reached(usize::MAX / 2, MAX_WAITING_BYTES)
+        self.target.table.is_full() || self.merger.has_reached(NO_RECORD_LIMIT, MAX_WAITING_BYTES)
     }
 
     fn has_waiting_changes(&self) -> bool {
@@ -165,7 +169,7 @@ impl TopicWriter {
             let is_in_order =
                 !policy.source_key.is_empty() && !policy.is_partitioned && !self.merger.has_deferred();
             let max_bytes = if is_in_order { self.early_merge_bytes } else { MAX_WAITING_BYTES * 2 };
-            if self.merger.has_reached(usize::MAX / 2, max_bytes) || self.guard.is_full() {
+            if self.merger.has_reached(NO_RECORD_LIMIT, max_bytes) || self.guard.is_full() {
                 self.merge(false)?;
             }
             return Ok(outcome);
@@ -274,6 +278,8 @@ impl TopicWriter {
         })
     }
 
+    /// Adds or changes columns so that a row fits. Returns whether any has changed, or in the inner error why one
+    /// cannot.
     fn widen_for(&mut self, row: &[u8], policy: RowPolicy) -> Result<std::result::Result<bool, String>> {
         if !policy.may_widen {
             return Ok(Ok(false));
@@ -347,7 +353,7 @@ impl TopicWriter {
         let former = table.table().metadata().properties.get(SOURCE_KEY);
         let former = former.and_then(|json| serde_json::from_str::<Vec<String>>(json).ok());
 
-        // Earlier releases did not store it.
+        // Earlier releases did not store the source's key. Then one common column counts as having followed it.
         let was_following =
             former.as_deref().map_or(key.iter().any(|name| source_key.contains(name)), is_same);
         if source_key.is_empty() {
@@ -389,6 +395,7 @@ impl TopicWriter {
             change.position = Position::from_message(&line.text);
         }
 
+        // A delete may identify its row by other columns than the table's key. The guard then looks the key up.
         let columns = if change.after.is_none() { self.guard.lookup_columns(&change) } else { Vec::new() };
         if !columns.is_empty()
             && columns.iter().all(|name| self.target.table.schema().position(name).is_some())
@@ -418,6 +425,7 @@ impl TopicWriter {
 
         let before = change.before.as_deref();
         let after = change.after.as_deref();
+        // Only a change with both rows has an old key apart from its key.
         let old_key = before.and(after).map(|_| self.parse_key([before, after], policy)).transpose();
         let key = key.map_or_else(|| self.parse_key([after, before], policy), Ok);
         let (key, old_key) = match key.and_then(|key| Ok((key, old_key?))) {
@@ -456,7 +464,12 @@ impl TopicWriter {
         }
 
         let names: Vec<_> = self.target.table.key().map(serde_json::Value::from).collect();
-        let ([name], false) = (&names[..], key.starts_with('{')) else { return parse(key) };
+        let [name] = &names[..] else { return parse(key) };
+        if key.starts_with('{') {
+            return parse(key);
+        }
+
+        // The bare value is tried as a string first, and then as JSON.
         parse(&format!("{{{name}:{}}}", serde_json::Value::from(key)))
             .or_else(|_| parse(&format!("{{{name}:{key}}}")))
     }

@@ -15,7 +15,7 @@ pub(super) enum Route {
     Follow,
     /// It belongs to the snapshot that is being loaded.
     Load,
-    /// It is read again, unless a snapshot takes its place.
+    /// It is skipped for now, and read again later unless a snapshot takes its place.
     Defer,
 }
 
@@ -56,7 +56,8 @@ enum Phase {
     /// No complete snapshot is known.
     #[default]
     Searching,
-    /// One is. A later one, or a repeated start, may come before these offsets.
+    /// A complete snapshot is known. The partitions are first read up to these end offsets, since a later snapshot or
+    /// a repeated start may replace it.
     Confirming(BTreeMap<i32, i64>),
     /// `remaining` has the messages of `ranges` that have not been read again.
     Loading { ranges: Ranges, remaining: Ranges },

@@ -21,6 +21,7 @@ impl std::str::FromStr for Version {
             if is_number { part.parse::<u32>().ok() } else { None }
         });
 
+        // Major, minor and patch must be numbers. From NiFi 2 on, no fourth part may follow.
         match (numbers.next().flatten(), numbers.next().flatten(), numbers.next().flatten(), numbers.next()) {
             (Some(2..), Some(_), Some(_), Some(_)) | (None, ..) | (_, None, ..) | (_, _, None, _) => {
                 Err("not a version such as 2.3.0".into())

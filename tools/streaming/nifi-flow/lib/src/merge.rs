@@ -48,6 +48,7 @@ const UNMANAGED_FIELDS: [&str; 19] = [
 pub type KeepsProperty<'a> = &'a dyn Fn(&str, &str, &Value) -> bool;
 
 fn is_rendered_id(id: &Value) -> bool {
+    // The version of a UUID is the first digit of its third group.
     id.as_str().is_some_and(|id| id.as_bytes().get(14) == Some(&b'5'))
 }
 
@@ -137,6 +138,7 @@ pub fn merge(desired: &Value, live: &Value, keeps: KeepsProperty) -> Result<Valu
     if lost_components.is_empty() { Ok(merged_snapshot) } else { Err(lost_components) }
 }
 
+/// Adds to a rendered group what users have added to the `live` one. `lost` gets the names of what cannot be kept.
 fn merge_group(group: &mut Value, live: &Value, keeps: KeepsProperty, lost: &mut Vec<String>) {
     copy_fields(group, live, UNMANAGED_FIELDS.into_iter().filter(|field| *field != "comments"));
     let rendered_ids = |group: &Value| -> BTreeSet<String> {
@@ -165,8 +167,11 @@ fn merge_group(group: &mut Value, live: &Value, keeps: KeepsProperty, lost: &mut
                         _ => merge_component(name, component, live_component, keeps),
                     }
                 }
+                // The rendered component takes the place of the live one.
                 Some(_) => {}
+                // A rendered component is removed, and with a group all that users have added to it.
                 None if is_rendered(live_component) => lost.extend(added_components(live_component)),
+                // A user's connection into a rendered component is dropped.
                 None if is_rendered_id(&live_component["destination"]["id"]) => {}
                 None => components.push(live_component.clone()),
             }

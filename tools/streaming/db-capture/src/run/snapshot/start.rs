@@ -7,6 +7,7 @@ use cleaner::{Cleaned, ColumnTrace};
 use cli::{Context, Error};
 use database::capture::TableSnapshot;
 use database::{ReadOptions, Warning};
+use fault::FaultKind;
 use pipeline::Mode;
 use streaming_records::{KeyRange, Position, SourceColumns};
 
@@ -22,7 +23,7 @@ use crate::source::Sequel;
 type Admitted = Result<String, String>;
 
 impl Run<'_> {
-    /// Returns the reason if only a person may start the snapshot.
+    /// Starts a table's snapshot, and returns `None`. If only a person may start it, returns the reason instead.
     pub(in crate::run) fn start_snapshot(&mut self, name: &str, reason: &str) -> cli::Result<Option<String>> {
         let request = self.request(name);
         let is_requested = request != self.tables[name].state.request;
@@ -43,6 +44,7 @@ impl Run<'_> {
             let has_same_key = rows.columns.key.first() == Some(&range.column);
             let durable = if has_same_key { self.open_held_topic(name, &topic, id)? } else { None };
             let Some(durable) = durable else {
+                // Chunks are not possible, so start again with one transaction for the whole table.
                 self.table(name).is_indivisible = true;
                 drop(rows);
                 return self.start_snapshot(name, reason);
@@ -101,9 +103,11 @@ impl Run<'_> {
             .hint(format!("name it in `tables` or `rules`, or exclude it; or publish all of it: {command}")))
     }
 
-    /// Returns the first chunk of a table that has several. Their bounds are stored, so the key must be public.
+    /// Returns the first chunk of a table that has several. Their bounds are stored in the state topic, so no rule may
+    /// hide or change the key.
     fn first_chunk(&self, name: &str) -> database::Result<Option<KeyRange>> {
-        // The state has room for the last record of one partition only.
+        // A source gets no chunks: its topic may have several partitions, and the state stores the held-back record of
+        // only one.
         if self.source.log.is_none() || self.one_table.is_some() || self.tables[name].is_indivisible {
             return Ok(None);
         }
@@ -218,7 +222,7 @@ impl Run<'_> {
     /// Returns `None` if the brokers refuse the topic for the held changes.
     fn open_held_topic(&self, name: &str, topic: &str, id: u64) -> cli::Result<Option<HeldChanges>> {
         match HeldChanges::durable(self.broker, self.job.held_topic(), topic, id) {
-            Err(error) if error.status() == 2 => {
+            Err(error) if error.kind() == FaultKind::Invalid => {
                 cli::warn(format!("{name} is read in one transaction instead of chunks: {error}"));
                 Ok(None)
             }

@@ -339,7 +339,8 @@ impl Conversion<'_, '_> {
                 let json = to_json(&ends)?;
                 self.add(addition, |writer| writer.set_property(CONVERTED_OFFSETS, json))?;
             } else if !addition.offsets.are_of_messages() {
-                // The table has messages with these offsets, or gets them from their topic. Lines may be any.
+                // Messages are not lost: the table has those with these offsets, or gets them from their topic. Lines
+                // with the same offsets may be other rows.
                 let files: Vec<_> = addition.files.iter().map(|file| &*file.file).collect();
                 self.accept_loss(&format!(
                     "both the table and the Parquet lake have got rows of the input {}, so the table may lack those of {}",

@@ -61,7 +61,8 @@ impl Loader<'_> {
         let job = self.run.job;
         let context = self.context(&state.name);
 
-        // The next snapshot may bring the key and the columns of the partition.
+        // In a topic with snapshots, the table may not have the document's key or partition columns before the next
+        // snapshot replaces it. Until then it keeps its own key and partitioning.
         let schema = table.metadata().schema();
         let has_columns = |names: &[&str]| names.iter().all(|name| schema.field_named(name).is_some());
         let mut key = key;
@@ -237,7 +238,7 @@ impl Loader<'_> {
     }
 }
 
-/// Fails for a row that may replace an earlier one, since its source declares no key.
+/// Checks a row whose source declares no key. Fails if it may have to replace an earlier row.
 fn check_needs_no_key(state: &TopicState, partition: &str, row: &Row) -> cli::Result<()> {
     if state.plan.kind != TopicKind::EditedRows || !state.plan.is_keyed {
         return Ok(());

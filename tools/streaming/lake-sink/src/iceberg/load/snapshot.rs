@@ -39,7 +39,8 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Notes that a partition has no further rows before `offset`, so that the expiry of what it has is no gap.
+    /// Notes that a partition has no further rows before `offset`, so that the table's offset can move there. It is
+    /// then no gap if the messages before it expire.
     pub(crate) fn pass(&mut self, topic: &str, partition: &str, offset: u64) -> cli::Result<()> {
         let index = self.topic_index(topic)?;
         let state = &mut self.topics[index];
