@@ -50,6 +50,7 @@ pub(crate) fn unconfirmed_names(source: &pipeline::Source) -> Vec<String> {
         unconfirmed.extend(
             names.filter(|name| is_hiding(rule) && !columns.iter().flatten().any(|column| column == name)),
         );
+        // Only the effect of the rule on `columns` is needed.
         _ = translate_rule(rule, &mut columns);
     }
     unconfirmed
@@ -66,9 +67,9 @@ fn translate_rule(rule: &Rule, columns: &mut Option<Vec<String>>) -> Result<Vec<
         && is_hiding(rule)
     {
         let is_other_case = |path: &&FieldPath| {
-            let mut names =
-                columns.iter().filter(|column| column.eq_ignore_ascii_case(path.top_level_name()));
-            names.clone().next().is_some() && !names.any(|column| column == path.top_level_name())
+            let name = path.top_level_name();
+            let is_listed = columns.iter().any(|column| column == name);
+            !is_listed && columns.iter().any(|column| column.eq_ignore_ascii_case(name))
         };
         if let Some(path) = rule.fields().into_iter().find(is_other_case) {
             return Err(format!("`columns` spells `{path}` in another case"));

@@ -74,6 +74,7 @@ impl DatabaseKind {
         };
 
         let number = format!("CAST({text} AS DECIMAL(30,6))");
+        // The size of a number shows its unit: microseconds, milliseconds or seconds. A text with `-` is a date.
         let unit = format!("CASE WHEN {number} > 1e14 THEN 1e6 WHEN {number} > 1e11 THEN 1e3 ELSE 1 END");
         format!("CASE WHEN {text} LIKE '%-%' THEN {age} ELSE {now} - {number} / {unit} END >= {seconds}")
     }

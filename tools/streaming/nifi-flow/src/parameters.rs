@@ -138,12 +138,15 @@ pub(crate) fn required_updates(
 
 /// Whether a flow that has this parameter cannot work without its value.
 fn is_required_secret(name: &str) -> bool {
-    name == "kafka.security.protocol"
-        || name != "kafka.sasl.password"
-            && name.rsplit_once('.').is_some_and(|(_, suffix)| suffix == "password" || suffix == "key")
+    match name {
+        "kafka.security.protocol" => true,
+        "kafka.sasl.password" => false,
+        _ => name.rsplit_once('.').is_some_and(|(_, suffix)| suffix == "password" || suffix == "key"),
+    }
 }
 
-/// Reads the addresses and secrets that the document only refers to.
+/// Reads the addresses and secrets that the document only refers to. Both predicates take the name of a parameter:
+/// `is_used` tells whether the flow has it, and `is_needed` whether its secret is to be read in this run.
 fn local_values(
     pipeline: &Pipeline,
     is_used: impl Fn(&str) -> bool,

@@ -376,9 +376,11 @@ impl<'a> Reconciler<'a> {
             self.api.create_group(&self.parent_id, &self.pipeline.name, flow).context(&context)?
         };
         self.reload(Some(group))?;
+        // If there was no parameter context, the first call above wrote nothing, so all updates are written now.
         self.write_parameters(updates, |update| !had_context || update.after.is_none())
     }
 
+    /// Writes the selected updates, and reloads the live state. Does nothing while there is no parameter context.
     fn write_parameters(
         &mut self,
         updates: &Updates,

@@ -10,6 +10,7 @@ use std::collections::HashMap;
 
 use change_merge::{KeyError, KeyLookup, Line, State, Stored, Target, Version, Write, copy_columns};
 use cli::{BatchId, Error, skips_change};
+use fault::FaultKind;
 use message::change::Position;
 use records::RowError;
 
@@ -101,7 +102,7 @@ impl Tracked {
 pub(crate) fn stored_state(store: &mut dyn Store, parser: &ItemParser) -> cli::Result<StoredState> {
     let found = match store.fetch(&[parser.state_key()], false) {
         Ok(mut found) => found.pop().flatten(),
-        Err(error) if error.status() == 3 => return Err(error),
+        Err(error) if error.kind() == FaultKind::Unavailable => return Err(error),
         // A user who writes only plain rows may lack the permission to read.
         Err(_) => None,
     };
@@ -164,7 +165,7 @@ impl<'a> StoreTarget<'a> {
             None if batch.previous_number() == 0 || has_state => return Ok(()),
             None => match source_key::any_row(self.store, self.parser) {
                 Ok(None) => 0,
-                Err(error) if error.status() == 3 => return Err(error),
+                Err(error) if error.kind() == FaultKind::Unavailable => return Err(error),
                 // The user may lack the permission to list keys.
                 _ => return Ok(()),
             },
@@ -172,12 +173,14 @@ impl<'a> StoreTarget<'a> {
         batch.check_follows(held_number, self.store.context())
     }
 
-    /// Stores that a batch was applied. Unless it `is_checked`, it must not hide a gap before it.
+    /// Stores that a batch was applied. `is_checked` tells that the store is known to have the batches before it.
+    /// Otherwise the number is not stored if it would hide a gap before it.
     pub(crate) fn record_batch(&mut self, batch: &BatchId, is_checked: bool) -> cli::Result<()> {
         loop {
             let mut state = self.read_log(&Stamp::default())?;
             let held_number = state.last_batch(&batch.stream).unwrap_or(0);
-            if held_number >= batch.number || !is_checked && held_number < batch.previous_number() {
+            let would_hide_gap = !is_checked && held_number < batch.previous_number();
+            if held_number >= batch.number || would_hide_gap {
                 return Ok(());
             }
 
@@ -200,7 +203,8 @@ impl<'a> StoreTarget<'a> {
         Ok(())
     }
 
-    /// Reads the state of the changes that follow the snapshot of a message.
+    /// Reads the state of the change records that follow the snapshot of `stamp`; the default stamp selects those
+    /// without marks. For a table without stamps, the state comes from the store, and is cached in `self.state`.
     fn read_log(&mut self, stamp: &Stamp) -> cli::Result<State> {
         if let Some(tracked) = &self.tracked {
             let state =
@@ -216,7 +220,9 @@ impl<'a> StoreTarget<'a> {
         Ok(state)
     }
 
-    /// Returns an item's version in the log of the pending changes; `None` if it belongs to a later snapshot.
+    /// Returns the version with which the pending changes are compared. It is `None` if the item belongs to a later
+    /// snapshot than they do, and so must not be overwritten. It is the default, which every change replaces, if the
+    /// item has no version, or if it comes from another snapshot or a void message.
     fn version(&self, found: &Found) -> cli::Result<Option<Version>> {
         let (stamp, log) = Stamp::split(found.position.as_deref().unwrap_or_default());
         if let Some(Tracked { state, current, .. }) = self.tracked.as_deref() {
@@ -236,7 +242,8 @@ impl<'a> StoreTarget<'a> {
             .map_err(|()| Error::invalid(self.store.context(), change_merge::StateError::Damaged))
     }
 
-    /// Returns the position of an item that a change has written; with no line, a truncate.
+    /// Returns the position to store with an item that a change writes. `line` is `None` if a truncate deletes the
+    /// item.
     fn position(&self, version: &Version, line: Option<&Line>) -> String {
         let Some(Tracked { current, .. }) = self.tracked.as_deref() else { return version.to_string() };
 
@@ -301,6 +308,8 @@ impl<'a> StoreTarget<'a> {
         Ok(is_written)
     }
 
+    /// Stores the state. If another writer is faster, the write is repeated as long as the stored state is equivalent
+    /// to the one that this run had read.
     fn write_state(&mut self, state: &State) -> cli::Result<()> {
         if let Some(Tracked { state: tracking, current, .. }) = self.tracked.as_deref_mut() {
             tracking.set_log(current, state);
@@ -387,6 +396,7 @@ impl Target for StoreTarget<'_> {
                 return Ok((key.clone(), Stored { version: Version::default(), has_row: true }));
             };
 
+            // An item that was written as a plain row has no position. Its version is the offset of its message.
             let has_marks = self.tracked.as_ref().is_some_and(|tracked| tracked.current.snapshot > 0);
             let is_plain =
                 !has_marks && Stamp::split(found.position.as_deref().unwrap_or_default()).1.is_empty();
@@ -420,10 +430,15 @@ impl Target for StoreTarget<'_> {
             let row = row.as_ref().map(|row| &*row.json);
             let item =
                 Item::from_change(key, next_version, self.position(&version, Some(&line)), row, Some(&line));
-            if is_moved { &mut moved_items } else { &mut first_items }.push(item);
+            if is_moved {
+                moved_items.push(item);
+            } else {
+                first_items.push(item);
+            }
         }
 
-        // After a crash, a row that is found by its key at the source must not be under two keys.
+        // Deletes are written before rows, and moved rows last. A crash in between then never leaves a row of the
+        // source under two keys, where a lookup by its key at the source would find both.
         first_items.sort_by_key(|item| item.row.is_some());
         Ok(self.put(first_items)? && self.put(moved_items)?)
     }
@@ -444,7 +459,7 @@ impl Target for StoreTarget<'_> {
 
     fn reject(&mut self, line: &Line, error: RowError) -> cli::Result<()> {
         let location = format!("{} line {}", self.rejects.context, line.number);
-        // The row of such a change is in the gap.
+        // The change omits unchanged columns, and the row that has them may be in a batch that the store lacks.
         let is_in_gap = !self.rejects.is_enabled() && error.rule == Some("unchanged");
         if is_in_gap && skips_change(&location, &error.message, self.rejects.count == 0) {
             self.rejects.count += 1;

@@ -251,7 +251,8 @@ impl ItemParser {
         Ok(Item { message: Some(text.into()), ..item? })
     }
 
-    /// Parses a message that deletes the row of `key`, which is the message's key without its schema.
+    /// Parses a message that deletes the row of `key`, which is the message's key without its schema. Returns `None` if
+    /// `text` is not a message with an offset.
     pub(crate) fn parse_deletion(&self, line: u64, text: &[u8], key: &str) -> Option<Result<Item, RowError>> {
         let offset = u64::try_from(message::read(text).ok()?.offset?).ok()?;
         Some(
@@ -362,7 +363,7 @@ fn parse_version(value: Value) -> Result<u64, String> {
     };
     let parse_time = || time::parse_micros(&version_text).and_then(|micros| u64::try_from(micros).ok());
     let parse_integer =
-        || number::parse_integer(&version_text).and_then(|parse_integer| u64::try_from(parse_integer).ok());
+        || number::parse_integer(&version_text).and_then(|integer| u64::try_from(integer).ok());
     parse_integer()
         .or_else(parse_time)
         .ok_or_else(|| "neither a whole number up to 2^64 nor a time since 1970".to_owned())

@@ -1,4 +1,12 @@
 //! The main loop: reads lines, batches their items for the store, and passes change records to the merger.
+//!
+//! A row reaches the store in one of three ways:
+//!
+//! 1. A plain row waits in `batch`, and the store compares its version with the stored one.
+//! 2. A change waits in the merger, which compares positions in the source's log.
+//! 3. A row with a stamp (see `tracking`) waits in `stamped`, and is compared with the stored item after a read.
+//!
+//! Two different rows with the same key and version are a tie. The store keeps the first.
 
 mod messages;
 
@@ -114,15 +122,16 @@ pub(crate) fn require_change(
 pub(crate) struct Source {
     pub(crate) batch: Option<BatchId>,
     pub(crate) columns: Option<SourceColumns>,
+    /// Whether the run is a step of a pipeline document.
     pub(crate) is_step: bool,
     pub(crate) marked_topic: Option<MarkedTopic>,
 }
 
 /// The meaning of a line that may be a change.
 enum Decoded<'a> {
-    /// It is none, and was parsed already.
+    /// It is not a change, so the item that was already parsed from the line counts.
     Plain,
-    /// It has a version of its own, or is invalid.
+    /// It is a change that a version field or an offset orders, like a plain row; or it is invalid.
     Item(Result<Item, RowError>),
     Change(Event<'a>),
 }
@@ -348,7 +357,8 @@ impl<'a> Loader<'a> {
         Ok(self.follows_changes == Some(true))
     }
 
-    /// Whether a plain row counts as a flattened change. The versions of a table that follows changes are no offsets.
+    /// Whether a plain row goes to the merger as a flattened change. In a table that follows changes it must: there the
+    /// versions only count writes, and cannot be compared with offsets.
     fn merges_plain_row(&mut self, line: &Line) -> cli::Result<bool> {
         let is_candidate =
             !self.parser.has_version_field() && (self.has_message_input || self.has_flattened_changes);
@@ -359,17 +369,14 @@ impl<'a> Loader<'a> {
     fn decode<'l>(&mut self, line: &Line<'l>) -> cli::Result<Decoded<'l>> {
         let is_envelope = message::change::is_change(line.bytes);
         let takes_any = !is_envelope && self.merges_plain_row(line)?;
-        let event = match if takes_any {
-            self.decoder.decode_any(line.bytes)
-        } else {
-            self.decoder.decode(line.bytes)
-        } {
+        let decoded = if takes_any { self.decoder.decode_any(line.bytes) } else { self.decoder.decode(line.bytes) };
+        let event = match decoded {
             Ok(Some(event)) => event,
             Ok(None) => return Ok(Decoded::Plain),
             Err(error) => return Ok(Decoded::Item(Err(RowError::whole_row(error.to_string())))),
         };
 
-        // The other half of a key change may need the row.
+        // A tombstone that is one half of a key change goes to the merger, since the other half may need its row.
         let starts_changes =
             |parser: &ItemParser| !parser.has_version_field() && changed_keys(line.bytes).is_some();
         Ok(match event {
@@ -411,7 +418,9 @@ impl<'a> Loader<'a> {
             Event::Row(change) => change.is_snapshot && !change.position.has_time(),
             _ => false,
         };
-        if !std::mem::replace(&mut self.is_batch_checked, true)
+        // The first change checks for missing batches, unless it starts to replace all rows.
+        let was_batch_checked = std::mem::replace(&mut self.is_batch_checked, true);
+        if !was_batch_checked
             && !starts_anew
             && let Some(batch) = self.source.batch.clone()
         {
@@ -440,6 +449,8 @@ impl<'a> Loader<'a> {
         }
     }
 
+    /// Validates the change of a row, and queues it for the merger. The inner error makes it a bad row; the outer one
+    /// ends the run.
     fn push_change(
         &mut self,
         mut change: RowChange,
@@ -534,6 +545,7 @@ impl<'a> Loader<'a> {
         Err(source_key::key_error(context, &KeyError::collision(&key, source_key)))
     }
 
+    /// Notes which kind of line comes next, after flushing the pending lines if they are of the other kind.
     fn set_merging(&mut self, is_merging: bool) -> cli::Result<()> {
         if is_merging != self.is_merging {
             self.flush(false)?;
@@ -560,8 +572,8 @@ impl<'a> Loader<'a> {
         self.drain_rejected()
     }
 
-    /// Waits until the store has confirmed the items. One that has lost against another row of the same version is a bad
-    /// row for a step, and ends a run in which that version is an offset.
+    /// Waits until the store has confirmed the items, and handles ties. A step rejects each row that has lost a tie.
+    /// Any other run fails if the versions are offsets, and otherwise only counts the ties.
     fn confirm_items(&mut self) -> cli::Result<()> {
         self.store.flush(&mut self.counts.outcomes)?;
         let items = std::mem::take(&mut self.unchecked);
@@ -597,13 +609,17 @@ impl<'a> Loader<'a> {
 
         let refused_before = self.refused_changes;
         let mut outcomes = self.with_target(|target, _, _| target.write_stamped(&items))?;
-        let refused = std::mem::replace(&mut self.refused_changes, refused_before) - refused_before;
+
+        // `with_target` has counted the refused rows as changes, but the merger has not seen them.
+        let refused = self.refused_changes - refused_before;
+        self.refused_changes = refused_before;
         outcomes.written = outcomes.written.saturating_sub(refused);
         self.counts.outcomes.absorb(&mut outcomes);
         Ok(())
     }
 
-    /// Sends the pending rows and changes, and waits until the store has confirmed all writes.
+    /// Sends the pending rows and changes, and waits until the store has confirmed all writes. With `is_last`, changes
+    /// that still lack their old row are rejected instead of waiting for it.
     fn flush(&mut self, is_last: bool) -> cli::Result<()> {
         self.send_batch()?;
         self.confirm_items()?;

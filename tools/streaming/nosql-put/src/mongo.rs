@@ -31,6 +31,9 @@ const MAX_BATCH_BYTES: usize = 15 << 20;
 /// The rounds of inserts and updates without progress after which the keys are taken to conflict for good.
 const MAX_IDLE_ROUNDS: u32 = 100;
 
+/// While most keys exist, one batch in this many still starts with an insert, to detect that keys are new again.
+const PROBE_INTERVAL_BATCHES: u64 = 16;
+
 /// A writer of one `MongoDB` collection.
 pub(crate) struct Mongo {
     context: String,
@@ -358,9 +361,8 @@ impl Mongo {
 
     /// Inserts and updates in turn, until each item is stored, superseded or rejected.
     fn put_encoded(&mut self, mut items: Vec<EncodedItem>, outcomes: &mut PutOutcomes) -> cli::Result<()> {
-        // While most keys exist, every 16th batch still starts with an insert, to detect that keys are new
-        // again.
-        let mut should_replace = self.most_keys_existed && !self.batch_count.is_multiple_of(16);
+        let is_probe = self.batch_count.is_multiple_of(PROBE_INTERVAL_BATCHES);
+        let mut should_replace = self.most_keys_existed && !is_probe;
         let mut idle_rounds = 0;
         while let Some(first) = items.first() {
             self.backoff.check_stop(&self.context)?;

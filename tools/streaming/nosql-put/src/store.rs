@@ -101,8 +101,9 @@ pub(crate) trait Store {
     }
 }
 
-/// Returns the items for which the store has another row of the same version. It must have them all, or newer ones:
-/// they are written again, in halves, since a store only counts its ties.
+/// Returns the items for which the store has another row of the same version. A store only counts such ties, so they
+/// are found by writing the items again, in ever smaller halves. That changes nothing, provided that the store already
+/// has each item or a newer one.
 pub(crate) fn find_ties<'a>(store: &mut dyn Store, items: &'a [Item]) -> cli::Result<Vec<&'a Item>> {
     let mut outcomes = PutOutcomes::default();
     for batch in items.chunks(store.batch_size()) {

@@ -3,6 +3,9 @@
 //! That is so for a topic with marks, whose snapshots replace each other, and for one that may have a key in several
 //! partitions. Each item of such a table has a [`Stamp`]. [`Tracking`] is the table's state: how far each snapshot has
 //! come in each partition. `verdict` decides between two rows of a key.
+//!
+//! Marks are the headers that show where a snapshot starts and ends in a partition. A snapshot is whole once it has
+//! ended in all partitions. The sweep then deletes the rows that it lacks. Snapshot 0 stands for no snapshot.
 
 mod stamp;
 mod verdict;

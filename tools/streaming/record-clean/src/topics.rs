@@ -168,6 +168,7 @@ fn has_partition(partitions: &[TopicPartition], number: i32) -> bool {
 fn max_row_bytes(pipeline: &Pipeline, step: &Transform) -> usize {
     let configured = pipeline.topics[&step.to].config.get("max.message.bytes");
     match configured.and_then(|bytes| bytes.parse::<usize>().ok()) {
+        // A twentieth is left for the key and the headers.
         Some(bytes) => bytes.min(MAX_LINE_BYTES) / 20 * 19,
         None => DEFAULT_MAX_BYTES,
     }
@@ -264,8 +265,9 @@ impl Transformer<'_> {
         }
     }
 
-    /// Moves the progress of a window's result that is left out to the one before it. Only the last result of a
-    /// transaction has any, so the next window would wait for another transaction.
+    /// Keeps the progress header of a window's result that is filtered or rejected, by copying it to the previous
+    /// pending message of its partition. Only the last result of a transaction has new progress, so without it a later
+    /// window step would wait for another transaction.
     fn pass_on_progress(&mut self, input: &InputMessage) {
         let Some(json) = input.header(WindowProgress::HEADER) else { return };
         let progress: WindowProgress = serde_json::from_slice(json).unwrap_or_default();

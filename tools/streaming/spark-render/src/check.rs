@@ -58,6 +58,7 @@ impl SampleResults {
             row_fields.push((name.decode().into_owned(), to_json(&value)));
         })?;
 
+        // A row starts with its identity: the window's start and end, and the keys.
         let value_fields = row_fields.split_off((2 + step.key_names.len()).min(row_fields.len()));
         let identity_fields: Vec<_> = row_fields
             .iter()

@@ -104,7 +104,8 @@ pub(crate) fn write(args: &Args, document: &Pipeline, mut job: Job, out: &mut Ou
     Ok(Answer::Yes)
 }
 
-/// A step that has run from such files has its checkpoint elsewhere, and must not start without it.
+/// Fails if the directory of `--earlier` has a submit script of this job. A step that has run from that script has its
+/// checkpoint elsewhere, and must not start without it.
 fn refuse_earlier_files(args: &Args, job: &Job) -> cli::Result<()> {
     let Some(directory) = &args.earlier else { return Ok(()) };
 

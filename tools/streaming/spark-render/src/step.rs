@@ -85,6 +85,7 @@ fn job_config(
     context: &str,
 ) -> cli::Result<Value> {
     let path_segments = |field: &str| ndjson::path_segments(field).invalid(context);
+    // The distinct inputs of the aggregates: a field, and whether it must be a number.
     let mut inputs: Vec<(&str, bool)> = Vec::new();
     let mut input_index = |field, is_number| {
         inputs.iter().position(|existing| *existing == (field, is_number)).unwrap_or_else(|| {

@@ -69,6 +69,9 @@ impl InputChecksum {
 }
 
 /// The checkpoint file, locked against concurrent runs.
+///
+/// Its payload is the length of the header in 8 little-endian bytes, the [`Header`] as JSON, and the state of the
+/// stage.
 #[derive(Debug)]
 pub(crate) enum Checkpoint {
     File {

@@ -114,9 +114,12 @@ impl CheckpointedFile {
             if header.is_converted {
                 let mut lines = LineReader::new(Source::Rows(Box::new(rows)), MAX_LINE_BYTES);
                 // Converted rows have no position in the file, so those that were read are converted again.
-                while lines.line_count() < header.lines
-                    && (lines.next_line().is_some() || lines.fill().context(context)?)
-                {}
+                while lines.line_count() < header.lines {
+                    let has_skipped_line = lines.next_line().is_some();
+                    if !has_skipped_line && !lines.fill().context(context)? {
+                        break;
+                    }
+                }
                 return Ok(lines);
             }
         }

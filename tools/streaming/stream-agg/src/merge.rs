@@ -27,6 +27,12 @@ pub(crate) enum PartsMessage<'a> {
     Snapshot { upto: i64, chunk_index: u32, chunk_count: u32, bytes: &'a [u8] },
 }
 
+/// The first byte of each kind of [`PartsMessage`].
+const PART_TAG: u8 = 1;
+const EVENT_TIME_TAG: u8 = 2;
+const IDLE_TAG: u8 = 3;
+const SNAPSHOT_TAG: u8 = 4;
+
 /// The maximum number of snapshot bytes in one message.
 const SNAPSHOT_CHUNK_BYTES: usize = 512 << 10;
 
@@ -35,13 +41,14 @@ impl<'a> PartsMessage<'a> {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let encode_source = |index: usize| u32::try_from(index).unwrap_or(u32::MAX).to_le_bytes();
         match self {
-            Self::Part(part) => [&[1], *part].concat(),
+            Self::Part(part) => [&[PART_TAG], *part].concat(),
             Self::EventTime(index, latest_us) => {
-                [&[2][..], &encode_source(*index), &latest_us.to_le_bytes()].concat()
+                [&[EVENT_TIME_TAG][..], &encode_source(*index), &latest_us.to_le_bytes()].concat()
             }
-            Self::Idle(index) => [&[3][..], &encode_source(*index)].concat(),
+            Self::Idle(index) => [&[IDLE_TAG][..], &encode_source(*index)].concat(),
             Self::Snapshot { upto, chunk_index, chunk_count, bytes } => {
-                [&[4][..], &upto.to_le_bytes(), &chunk_index.to_le_bytes(), &chunk_count.to_le_bytes(), bytes]
+                let tag = [SNAPSHOT_TAG];
+                [&tag[..], &upto.to_le_bytes(), &chunk_index.to_le_bytes(), &chunk_count.to_le_bytes(), bytes]
                     .concat()
             }
         }
@@ -51,14 +58,14 @@ impl<'a> PartsMessage<'a> {
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (tag, payload) = bytes.split_first()?;
         let decode_source = |bytes: &[u8; 4]| usize::try_from(u32::from_le_bytes(*bytes)).ok();
-        Some(match tag {
-            1 => Self::Part(payload),
-            2 => {
+        Some(match *tag {
+            PART_TAG => Self::Part(payload),
+            EVENT_TIME_TAG => {
                 let (index, latest) = payload.split_first_chunk()?;
                 Self::EventTime(decode_source(index)?, i64::from_le_bytes(latest.try_into().ok()?))
             }
-            3 => Self::Idle(decode_source(payload.try_into().ok()?)?),
-            4 => {
+            IDLE_TAG => Self::Idle(decode_source(payload.try_into().ok()?)?),
+            SNAPSHOT_TAG => {
                 let (upto, payload) = payload.split_first_chunk()?;
                 let (chunk_index, payload) = payload.split_first_chunk()?;
                 let (chunk_count, bytes) = payload.split_first_chunk()?;
@@ -198,6 +205,7 @@ impl Merger {
             Ok(false)
         })?;
         (merger.next_offset, merger.committed_offset) = (next_offset, next_offset);
+        // The replay has counted late parts that the committed count already has.
         merger.metadata.dropped = dropped;
         Ok(merger)
     }

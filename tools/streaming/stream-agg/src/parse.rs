@@ -223,6 +223,7 @@ impl RowParser {
     pub(crate) fn parse_block(&self, block: &LineBlock, batch: &mut Batch) {
         batch.clear();
         let mut scratch = self.new_scratch();
+        // A block that is not available as text is parsed line by line, without the fast path.
         let Some(block_text) = block.text() else {
             let mut start = 0;
             for line in block.lines() {

@@ -175,7 +175,8 @@ impl<'a> Stage<'a> {
         combiner.latest_us() <= self.horizon_us && self.engine.merge_combiner(combiner)
     }
 
-    /// Counts a row that is more than a day ahead of the clock. Returns `progress_us`, or `i64::MIN` if that is.
+    /// Reads the clock again, and counts the row if it is still more than a day ahead. Returns the time to which its
+    /// partition advances: `progress_us`, or `i64::MIN`, which advances nothing, if `progress_us` is too far ahead.
     #[cold]
     fn check_future_time(&mut self, time_us: i64, progress_us: i64) -> i64 {
         self.horizon_us = horizon_us();
@@ -225,6 +226,7 @@ impl<'a> Stage<'a> {
             return;
         }
 
+        // The time before which new rows of one side of a join are late; for `None`, those of all partitions.
         let cutoff_us = |side: Option<Side>| {
             let is_on_side = |partition: &Partition| side.is_none_or(|side| side == self.side(partition));
             let partitions =

@@ -76,7 +76,7 @@ pub(crate) fn build(args: &DbtArgs, out: &mut Out) -> cli::Result {
             build.publish(&pipeline, &connection)?;
             out.emit_findings(build.findings(&pipeline))
         }
-        // An outage shows in the age of the last build, if it lasts.
+        // An outage (status 3) is not published. If it lasts, it shows in the age of the last build.
         Err(error) if error.status() == 3 => Err(error),
         Err(error) => {
             let build = DbtBuild { at_ms: now_ms(), failure: Some(error.to_string()), ..DbtBuild::default() };

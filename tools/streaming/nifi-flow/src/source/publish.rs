@@ -119,6 +119,7 @@ pub(super) fn add_reject_publisher(chain: ProcessorChain, target: &Target, keepe
         group.connect(node, &relationships, &set_reason);
     }
 
+    // A line of at least `max_row_bytes` is cut to its first kilobyte.
     let regex = format!(r"^(?=[^\n]{{{}}})([^\n]{{1024}})[^\n]*", target.max_row_bytes);
     let mut truncate = line_replacer("Truncate large rows", regex, "$1".to_owned());
     truncate.properties.push(("Character Set", BYTES_AS_CHARACTERS.to_owned()));

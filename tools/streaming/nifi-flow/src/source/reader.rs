@@ -34,6 +34,7 @@ impl Table<'_> {
 
     /// Returns a processor that reads the rows after its cursor, or all rows if the source has none.
     pub(super) fn row_reader(&self) -> Result<Processor<'static>, String> {
+        // With 0, NiFi puts all rows into one `FlowFile`.
         let max_rows = if has_dedupe(self.source) { 0 } else { ROWS_PER_FLOW_FILE };
 
         let mut properties = self.common_properties();
@@ -87,7 +88,8 @@ impl Table<'_> {
             overlap_ms => self.kind.older_than(first_column, overlap_ms),
         };
 
-        // The processor has no setting for the order. It ends its query with this clause, in parentheses.
+        // The processor has no setting for the order. But it ends its query with `(CLAUSE)`, so the clause closes that
+        // parenthesis itself, and leaves the last one of its `ORDER BY` open.
         let order = self.quote_all(&self.source.cursor)?.join("), (");
         Ok(format!("{condition}) ORDER BY ({order}"))
     }

@@ -82,6 +82,7 @@ impl Client {
                     login_error = Some(error);
                 }
                 (Err(error @ Error::Auth(_)), ..) => return Err(login_error.unwrap_or(error)),
+                // A host has answered as the primary, but its replica set lists it under another address.
                 (Err(_), Some(primary), _) if options.direct_connection.is_none() && !target.is_srv() => {
                     options.hosts = vec![primary];
                     options.direct_connection = Some(true);

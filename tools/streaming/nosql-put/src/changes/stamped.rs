@@ -17,7 +17,8 @@ pub(crate) struct StampedItem {
     pub(crate) candidate: Candidate,
     /// The version of its change record; empty for a plain row.
     pub(crate) log: String,
-    /// Whether it is the second reading of a tombstone's key, which counts only if that has a row.
+    /// Whether this is the copy of a tombstone whose key, such as `5`, is read as text instead of as a number. The copy
+    /// is written only if the store has a row under that text, and is not counted.
     pub(crate) is_alias: bool,
 }
 
@@ -136,7 +137,8 @@ impl StoreTarget<'_> {
         Ok(())
     }
 
-    /// Deletes the rows that the whole snapshot of a message lacks. Returns their number.
+    /// Deletes the rows that a complete snapshot lacks, and returns their number. `whole` is the stamp of one of its
+    /// messages.
     pub(crate) fn sweep(&mut self, whole: &Stamp, keeps_unstamped: bool) -> cli::Result<u64> {
         let state = self.tracked().state.clone();
         let position = Stamp { partition: Stamp::NO_PARTITION, version: None, ..whole.clone() }.position("");

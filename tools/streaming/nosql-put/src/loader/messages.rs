@@ -41,7 +41,8 @@ fn read_marks(message: &Message) -> Option<Marks> {
 }
 
 impl Loader<'_> {
-    /// Takes a message, unless its offset or its change record is all that orders it.
+    /// Records the marks of a message, and takes its row if the table has stamps. Returns [`Handling::Usual`] if the
+    /// message is ordered by its offset or its change record alone.
     pub(super) fn take_message(&mut self, line: &Line, message: &Message) -> cli::Result<Handling> {
         let marks = read_marks(message);
         let is_bare = Marks::is_bare(message.key.as_deref(), message.value.as_deref());
@@ -78,7 +79,8 @@ impl Loader<'_> {
         Ok(handling)
     }
 
-    /// Without a document, marks count in a table that a step has filled.
+    /// Whether the marks of a topic are followed. A step follows those of its marked topic. A run without a document
+    /// follows them only if a step has already recorded marks of that topic in the table.
     fn counts_marks(&self, topic: &str) -> bool {
         if self.is_keyed_by_envelope {
             return false;
@@ -92,7 +94,7 @@ impl Loader<'_> {
         }
     }
 
-    /// Finds out, once, what the store has besides rows.
+    /// Reads the table's stored state on the first call, and sets `follows_changes` and `tracked` from it.
     pub(super) fn read_state(&mut self) -> cli::Result<()> {
         if self.follows_changes.is_some() {
             return Ok(());
@@ -116,7 +118,8 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Records a message's marks. The pending lines are written first, if their order depends on the state before it.
+    /// Makes a message the current one, and records its marks. The pending lines are written first if it starts a
+    /// snapshot, or if they are changes of another snapshot or topic.
     fn enter(&mut self, stamp: &Stamp, marks: Option<&Marks>) -> cli::Result<()> {
         let Some(tracked) = &self.tracked else { return Ok(()) };
         let is_other_log = tracked.current.snapshot != stamp.snapshot || tracked.current.topic != stamp.topic;
@@ -169,8 +172,10 @@ impl Loader<'_> {
             false
         } else {
             match &message.value {
+                // Without marks, all rows go to the merger once it has applied changes to the table.
                 _ if stamp.snapshot == 0 && tracked.state.has_unmarked_changes => true,
                 Some(row) => stamp.snapshot == 0 && (has_marker(row) || has_debezium_headers(line.bytes)),
+                // A tombstone goes there if it follows change records.
                 None => self.is_merging || stamp.snapshot > 0 && read_log()?.is_some(),
             }
         };
@@ -207,6 +212,8 @@ impl Loader<'_> {
         }
     }
 
+    /// Queues an item for the comparison with the stored one. `log` is the version of its change record, as
+    /// `change_merge::Version` writes it; empty for a plain row.
     fn push_stamped(
         &mut self,
         item: Item,
@@ -260,8 +267,8 @@ impl Loader<'_> {
             Some(key) => item.is_keyed_like(key),
             None => message.partition.unwrap_or(0) == 0,
         };
-        let Some(stamp) = Stamp::from_message(message).filter(|_| !is_first_topic || !is_kept_together)
-        else {
+        let is_scattered = !is_first_topic || !is_kept_together;
+        let Some(stamp) = Stamp::from_message(message).filter(|_| is_scattered) else {
             return Ok(Handling::Usual);
         };
 

@@ -34,8 +34,10 @@ pub(super) fn encode(item: &Item, is_keyed_by_id: bool) -> Result<Encoding, RowE
     let mut document = if is_keyed_by_id && item.row.is_some() { RawDocumentBuf::new() } else { id.clone() };
     if let Some(row) = &item.row {
         let reserved = [POSITION_FIELD, VERSION_FIELD, DELETED_FIELD, ID_FIELD].map(CStr::as_str);
-        let reserved =
-            &reserved[usize::from(item.position.is_none())..reserved.len() - usize::from(is_keyed_by_id)];
+        // The row may have its own `_pos` if the item has no position, and its own `_id` if that is the key.
+        let start = usize::from(item.position.is_none());
+        let end = reserved.len() - usize::from(is_keyed_by_id);
+        let reserved = &reserved[start..end];
         mongo::append_json(&mut document, row, reserved).map_err(|error| RowError {
             field: error.field,
             rule: error.rule,

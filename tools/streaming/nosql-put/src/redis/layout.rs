@@ -8,6 +8,9 @@ use crate::store::Found;
 /// The start of every value. The version follows, padded to 20 digits so that versions compare as text.
 const VALUE_PREFIX: &[u8] = b"{\"v\":\"";
 
+/// The index of the quotation mark that ends the version.
+const VERSION_END: usize = VALUE_PREFIX.len() + 20;
+
 /// A Lua script that sets each key whose stored version is older, and returns the counts of written, deleted,
 /// equal and older items, and of the equal ones that have another row. It recognizes a tombstone by its length: `{"v":"VERSION"}` without a `row` field is
 /// exactly 28 bytes.
@@ -78,7 +81,7 @@ pub(super) fn decode_value(value: &[u8]) -> Option<Found> {
         _ => {}
     });
 
-    let is_ours = result.is_ok() && value.starts_with(VALUE_PREFIX) && value.get(26) == Some(&b'"');
+    let is_ours = result.is_ok() && value.starts_with(VALUE_PREFIX) && value.get(VERSION_END) == Some(&b'"');
     if value.is_empty() {
         return None;
     }

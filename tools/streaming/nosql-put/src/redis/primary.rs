@@ -109,6 +109,13 @@ struct Session {
     has_run_script: bool,
 }
 
+/// The items that the primary has, but its replicas may lack, and their outcomes.
+#[derive(Default)]
+struct Unconfirmed {
+    items: Vec<Item>,
+    outcomes: PutOutcomes,
+}
+
 /// A pipelined writer to one primary. It connects on demand.
 pub(super) struct Primary {
     pub(super) address: Address,
@@ -116,8 +123,7 @@ pub(super) struct Primary {
     connector: Rc<Connector>,
     session: Option<Session>,
     in_flight: VecDeque<Request>,
-    /// The items that the primary has, but its replicas may lack, and their outcomes.
-    unconfirmed: (Vec<Item>, PutOutcomes),
+    unconfirmed: Unconfirmed,
     batches_since_wait: usize,
     /// A reused buffer for the encoded commands of one batch.
     buffer: Vec<u8>,
@@ -131,7 +137,7 @@ impl Primary {
             connector: Rc::clone(connector),
             session: None,
             in_flight: VecDeque::new(),
-            unconfirmed: Default::default(),
+            unconfirmed: Unconfirmed::default(),
             batches_since_wait: 0,
             buffer: Vec::new(),
         }
@@ -157,7 +163,7 @@ impl Primary {
     pub(super) fn disconnect(&mut self, ledger: &mut Ledger) {
         self.session = None;
         self.batches_since_wait = 0;
-        ledger.backlog.append(&mut std::mem::take(&mut self.unconfirmed).0);
+        ledger.backlog.append(&mut std::mem::take(&mut self.unconfirmed).items);
         for request in self.in_flight.drain(..) {
             if let Request::Write(_, items) = request {
                 ledger.backlog.extend(items);
@@ -167,12 +173,11 @@ impl Primary {
 
     /// Sends a batch, and reads the oldest replies if too many are outstanding.
     pub(super) fn write(&mut self, table: &str, mode: WriteMode, items: Vec<Item>, ledger: &mut Ledger) {
-        // After one failed attempt, no other is made before the recovery.
-        if self.session.is_none()
-            && (!ledger.errors.is_empty()
-                || self.connect().map_err(|error| ledger.record_error(error)).is_err())
+        // After an error, no connection is attempted until the recovery.
+        if ledger.errors.is_empty()
+            && let Err(error) = self.connect()
         {
-            return ledger.backlog.extend(items);
+            ledger.record_error(error);
         }
 
         let Some(session) = &self.session else { return ledger.backlog.extend(items) };
@@ -221,7 +226,7 @@ impl Primary {
 
     /// Asks the replicas to acknowledge all writes so far, if there are any to confirm.
     pub(super) fn request_confirmation(&mut self, ledger: &mut Ledger) {
-        if self.batches_since_wait > 0 || !self.unconfirmed.0.is_empty() {
+        if self.batches_since_wait > 0 || !self.unconfirmed.items.is_empty() {
             self.queue_wait();
             self.send_buffer(ledger);
         }
@@ -229,7 +234,7 @@ impl Primary {
 
     /// Whether all items that were written are counted or in the backlog.
     pub(super) fn is_idle(&self) -> bool {
-        self.in_flight.is_empty() && self.unconfirmed.0.is_empty()
+        self.in_flight.is_empty() && self.unconfirmed.items.is_empty()
     }
 
     /// Reads all outstanding replies.
@@ -290,8 +295,8 @@ impl Primary {
     }
 
     fn confirm(&mut self, ledger: &mut Ledger) {
-        self.unconfirmed.0.clear();
-        ledger.confirmed.absorb(&mut self.unconfirmed.1);
+        self.unconfirmed.items.clear();
+        ledger.confirmed.absorb(&mut self.unconfirmed.outcomes);
     }
 
     fn read_reply(&mut self) -> Result<Value> {
@@ -304,8 +309,8 @@ impl Primary {
         while let Some(item) = items.as_slice().first() {
             match self.read_reply()? {
                 Value::Okay => {
-                    self.unconfirmed.1.count_put(item);
-                    self.unconfirmed.0.extend(items.next());
+                    self.unconfirmed.outcomes.count_put(item);
+                    self.unconfirmed.items.extend(items.next());
                 }
                 Value::Nil => {
                     existing_count += 1;
@@ -349,7 +354,7 @@ impl Primary {
                 ));
             }
 
-            self.unconfirmed.1.absorb(&mut PutOutcomes {
+            self.unconfirmed.outcomes.absorb(&mut PutOutcomes {
                 written,
                 deleted,
                 unchanged,
@@ -358,7 +363,7 @@ impl Primary {
                 rejected: Vec::new(),
             });
 
-            self.unconfirmed.0.extend(items.take(items_per_call));
+            self.unconfirmed.items.extend(items.take(items_per_call));
             if let Some(session) = &mut self.session {
                 session.has_run_script = true;
             }
@@ -370,6 +375,7 @@ impl Primary {
 
 /// Appends the commands that write a batch. `script` is its digest and its `touch` argument.
 fn encode_batch(table: &str, mode: WriteMode, items: &[Item], script: (&str, bool), out: &mut Vec<u8>) {
+    let (script_sha, should_touch) = script;
     let mut command = Cmd::new();
     let mut scratch = Vec::new();
     let items_per_command = if mode == WriteMode::Script { items.len().max(1) } else { 1 };
@@ -382,7 +388,7 @@ fn encode_batch(table: &str, mode: WriteMode, items: &[Item], script: (&str, boo
         if mode == WriteMode::SetIfAbsent {
             command.arg("SET");
         } else {
-            command.arg("EVALSHA").arg(script.0).arg(items.len());
+            command.arg("EVALSHA").arg(script_sha).arg(items.len());
         }
 
         for item in items {
@@ -396,7 +402,7 @@ fn encode_batch(table: &str, mode: WriteMode, items: &[Item], script: (&str, boo
 
         if mode == WriteMode::SetIfAbsent {
             command.arg("NX");
-        } else if script.1 {
+        } else if should_touch {
             command.arg("touch");
         }
         command.write_packed_command(out);

@@ -25,8 +25,10 @@ impl Redis {
         let mut found: Vec<_> = values.iter().map(|value| layout::decode_value(value)).collect();
         self.confirm_reads(keys, &names, &found)?;
 
-        for found in found.iter_mut().flatten().filter(|_| !with_rows) {
-            found.row = None;
+        if !with_rows {
+            for found in found.iter_mut().flatten() {
+                found.row = None;
+            }
         }
         Ok(found)
     }
@@ -68,6 +70,7 @@ impl Redis {
             reply = self.primaries[importer].query(&commands, &mut self.ledger).pop()?;
         }
         match reply {
+            // A key of another type is another program's. Any value that is not in our format reports that.
             Value::ServerError(error) if error.code() == "WRONGTYPE" => Some(b"foreign".to_vec()),
             reply => convert(reply).map_err(|error| self.ledger.record_error(error)).ok(),
         }

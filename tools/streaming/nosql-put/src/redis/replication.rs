@@ -71,6 +71,7 @@ impl Replication {
         let is_due = |seconds| self.counted_at.is_none_or(|at| at.elapsed().as_secs() >= seconds);
         let command = match self.census {
             Census::Info if is_due(1) => redis::cmd("INFO").arg("replication").take(),
+            // No primary has 1000 replicas, so this returns after 100 ms with the number that have answered.
             Census::Wait if is_due(10) => redis::cmd("WAIT").arg(1000).arg(100).take(),
             _ => return None,
         };

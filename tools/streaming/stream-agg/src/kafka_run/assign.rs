@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::input_order::InputOrder;
 use super::repeats::{Repeats, SnapshotOffsets};
-use super::source::{Activity, Source, SourceMetadata, now_ms};
+use super::source::{Activity, Segment, Source, SourceMetadata, now_ms};
 use super::{Processor, Task};
 use crate::merge::{self, Merger, MergerMetadata};
 use crate::stage::Stage;
@@ -224,7 +224,8 @@ impl Processor<'_> {
         Ok(Some(repeats))
     }
 
-    /// Adds an input partition to a new task or, for a join, to the task with the same partition number.
+    /// Adds an input partition to a new task or, for a join, to the task with the same partition number. Rebuilds its
+    /// dedupe and join state by reading the messages from `metadata.replay_from` again.
     fn open_source(
         &mut self,
         partition: &TopicPartition,
@@ -288,7 +289,7 @@ impl Processor<'_> {
 
         if stage.retains_rows() {
             advance_time(stage, metadata.replay_latest_us);
-            source.history.push_back((metadata.replay_from, metadata.replay_latest_us, i64::MAX));
+            source.history.push_back(Segment::new(metadata.replay_from, metadata.replay_latest_us));
             let reader = &mut self.reader;
             merge::replay(self.connection, partition, metadata.replay_from, next_offset, &mut |message| {
                 // Replay only to rebuild the dedupe and join state: the results were committed earlier.
@@ -298,6 +299,7 @@ impl Processor<'_> {
             stage.engine.drain_partials(&mut |_, _| {});
         }
 
+        // These are set only now, since the replay would change them or be affected by them.
         advance_time(stage, metadata.latest_us);
         source.order = metadata.order;
         source.earliest_us = metadata.earliest_us.or(metadata.latest_us);

@@ -63,7 +63,8 @@ impl Processor<'_> {
         }
     }
 
-    /// Advances the event time of the partitions that are read to their end.
+    /// Ends the snapshots without marks in the partitions that are read to their end, which advances their event time.
+    /// With `--at-eof flush`, marks all sources as finished once all are read.
     fn observe_ends(&mut self) {
         let is_finished = self.topics.should_flush && self.are_inputs_read();
         for Task { stage, sources } in &mut self.tasks {

@@ -97,9 +97,24 @@ pub(super) struct Source {
     pub(super) max_progress_us: i64,
     /// `None` unless the topic has only snapshots.
     pub(super) repeats: Option<Repeats>,
-    /// One entry for each commit: its offset, the latest event time before it, and the latest event time
-    /// before the next commit.
-    pub(super) history: VecDeque<(i64, Option<i64>, i64)>,
+    /// The segments whose rows the dedupe and join state may still hold, oldest first.
+    pub(super) history: VecDeque<Segment>,
+}
+
+/// The messages of a partition from one commit to the next.
+#[derive(Clone, Copy)]
+pub(super) struct Segment {
+    start_offset: i64,
+    /// The latest event time before `start_offset`.
+    latest_before_us: Option<i64>,
+    /// The latest event time up to the next commit; `i64::MAX` until that commit.
+    newest_us: i64,
+}
+
+impl Segment {
+    pub(super) fn new(start_offset: i64, latest_before_us: Option<i64>) -> Self {
+        Self { start_offset, latest_before_us, newest_us: i64::MAX }
+    }
 }
 
 impl Source {
@@ -170,6 +185,7 @@ impl Source {
     /// Returns the status messages while the watermark is held. They can only make the mergers wait for the source.
     pub(super) fn holding_messages(&self) -> Vec<PartsMessage<'static>> {
         if self.activity == Activity::Resuming {
+            // Any event time ends the idleness of a source, and this one advances nothing.
             vec![PartsMessage::EventTime(self.global_index, i64::MIN)]
         } else {
             self.last_status.clone()
@@ -205,18 +221,18 @@ impl Source {
             };
         }
 
-        // Drop the leading segments whose newest row has expired from the dedupe and join state.
-        if let Some(last_commit) = self.history.back_mut() {
-            last_commit.2 = latest_us.max(self.order.newest_us).unwrap_or(i64::MIN);
+        if let Some(last_segment) = self.history.back_mut() {
+            last_segment.newest_us = latest_us.max(self.order.newest_us).unwrap_or(i64::MIN);
         }
+        self.history.push_back(Segment::new(self.next_offset, latest_us));
 
-        self.history.push_back((self.next_offset, latest_us, i64::MAX));
+        // Drop the leading segments whose newest row has expired from the dedupe and join state.
         let expired_before_us = stage.expired_before_us();
-        while self.history.len() > 1 && self.history[0].2 < expired_before_us {
+        while self.history.len() > 1 && self.history[0].newest_us < expired_before_us {
             self.history.pop_front();
         }
 
-        let (replay_from, replay_latest_us, _) = self.history[0];
+        let Segment { start_offset: replay_from, latest_before_us: replay_latest_us, .. } = self.history[0];
         let is_finished = self.is_finished;
         let last_message_ms = self.last_message_ms;
 

@@ -188,6 +188,7 @@ impl<D: Database> ChangeLoader<D> {
         Ok(())
     }
 
+    /// Decodes, checks and queues a record. The inner error makes it a bad row; the outer one ends the load.
     fn push_record(&mut self, line: &Line) -> Result<Result<(), RowError>, Failure> {
         if line.is_too_long() {
             return Ok(Err(RowError::whole_row("longer than 16 MiB")));
@@ -253,6 +254,8 @@ impl<D: Database> ChangeLoader<D> {
                 .iter()
                 .all(|name| layout.columns.is_empty() || layout.column_index(name).is_some());
 
+        // `keys` are the new and the old key, unless a lookup must find them. `rows` are checked against the columns:
+        // the new row, and the old key if that is deleted.
         let (keys, rows) = if is_found_by_lookup {
             ([None, None], Vec::new())
         } else {
@@ -286,8 +289,8 @@ impl<D: Database> ChangeLoader<D> {
         Ok(to_load(self.rows, *self.merger.counts(self.input)))
     }
 
-    /// Applies the first of a lake's commits, and returns a load for each that it took. The commits of several
-    /// partitions are merged together, since a key change may need a row from another.
+    /// Applies a lake's commits from the first on, until a group is full, and returns a load for each that it took. The
+    /// commits of several partitions are merged together, since a key change may need a row from another.
     pub(crate) fn load_commits(
         &mut self,
         lake: &Lake,
@@ -303,7 +306,9 @@ impl<D: Database> ChangeLoader<D> {
             let sha256 = read_commit(lake, commit, &context, &mut |line| self.push_line(line))?;
             inputs.push((commit_load_id(commit), sha256, self.rows));
             group_rows += self.rows;
-            if group_rows >= if self.holds_changes { MAX_HELD_RECORDS as u64 } else { ROWS_PER_GROUP } {
+
+            let max_group_rows = if self.holds_changes { MAX_HELD_RECORDS as u64 } else { ROWS_PER_GROUP };
+            if group_rows >= max_group_rows {
                 self.flush(false)?;
                 if !self.merger.has_deferred() {
                     break;

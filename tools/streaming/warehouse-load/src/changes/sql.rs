@@ -150,7 +150,8 @@ impl Layout {
         format!("\"target\" = {}", (self.literal)(&self.table_name()))
     }
 
-    /// Returns the condition that selects the row with the state. The other keys continue with a space.
+    /// Returns the condition that selects the row with the state, whose `key` is the table's name. In all other rows, a
+    /// space and the row's key follow that name.
     fn is_state(&self) -> String {
         format!("\"key\" = {}", (self.literal)(&self.table_name()))
     }

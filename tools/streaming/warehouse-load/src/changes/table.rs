@@ -23,7 +23,8 @@ pub(super) struct Table<D> {
     state_text: String,
     /// The number of writes so far, which makes each text of the state a new one.
     revision: u64,
-    /// At least the version of any key. A truncate that removes it need not read the versions.
+    /// An upper bound of the versions of all keys. A truncate that is later than this removes all rows, and so need not
+    /// read their versions.
     latest: Version,
     has_written: bool,
 }
@@ -106,6 +107,7 @@ impl<D: Database> Table<D> {
         }
     }
 
+    /// Removes `SCHEMA.TABLE` and the space after it from a stored key.
     fn unprefixed<'a>(&self, stored_key: &'a str) -> &'a str {
         let layout = self.layout();
         stored_key.get(layout.schema.len() + layout.table.len() + 2..).unwrap_or_default()
@@ -203,6 +205,7 @@ impl<D: Database> KeyLookup for Table<D> {
         identities: &[(&str, Option<&String>)],
     ) -> Result<Vec<(String, String)>, Failure> {
         let indices: Option<Vec<_>> = columns.iter().map(|name| self.layout().column_index(name)).collect();
+        // If the table is missing or lacks one of the columns, the keys that the caller has supplied are assumed.
         let Some(indices) = indices.filter(|_| !self.layout().columns.is_empty()) else {
             let assumed =
                 |(identity, key): &(&str, Option<&String>)| Some(((*identity).to_owned(), (*key)?.clone()));

@@ -129,6 +129,8 @@ impl Follower<'_, '_> {
             let planner = Planner::new(self.config, self.source, &table, &ledger)?;
 
             let mut start = planner.start(content)?;
+            // The table was filled from a Parquet lake that has been converted since. The first pass loads the commits
+            // that it still lacks; the next one continues in the Iceberg table.
             if let (Start::AfterParquet(None), Some(converted)) = (&start, self.converted.clone()) {
                 let Some(size) = self.converted_size else {
                     self.copy.cancel()?;

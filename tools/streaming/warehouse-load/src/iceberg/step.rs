@@ -185,7 +185,8 @@ impl<'a> Planner<'a> {
         self.source.is_mirror || !self.table_key.is_empty() || !self.config.key_columns.is_empty()
     }
 
-    /// Returns the guard for replacing all rows, unless the table is known to have only those of its source.
+    /// Returns the guard for replacing all rows: none if the table is known to have only the rows of its source, and
+    /// else `otherwise`.
     fn guard(&self, otherwise: Guard) -> Guard {
         if self.source.is_mirror && !self.ledger.has_other_topics { Guard::None } else { otherwise }
     }
@@ -289,6 +290,7 @@ impl<'a> Planner<'a> {
         rows.context(self.source.context())
     }
 
+    /// Decides which rows the changes since `bookmark` are about. Returns the [`Step::reload_reason`] too.
     fn scope(&self, changes: &Changelog, bookmark: &Bookmark) -> (Scope, Option<&'static str>) {
         let is_keyed = !changes.key().is_empty();
         // The bookmark's count tells nothing about a table that merges by a key of its own, or that a Parquet lake filled.

@@ -98,8 +98,9 @@ struct Tables {
     ledger: String,
     owner: String,
     snapshots: BTreeMap<String, Snapshot>,
-    /// Whether the work on one table is under way. Inside a group, that is a savepoint.
+    /// Whether the work on one table is under way. It has a transaction of its own or, inside a group, a savepoint.
     is_in_transaction: bool,
+    /// Whether a group is open: one transaction for the work on several tables.
     is_in_group: bool,
 }
 
@@ -159,14 +160,9 @@ impl Tables {
             ))?;
         }
 
-        if !tables
-            .session
-            .describe_table(&format!("{}.bareplane_copies", tables.schema))
-            .context(CONTEXT)?
-            .columns
-            .iter()
-            .any(|it| it.name == "fresh_at")
-        {
+        let ledger_name = format!("{}.bareplane_copies", tables.schema);
+        let ledger_columns = tables.session.describe_table(&ledger_name).context(CONTEXT)?.columns;
+        if !ledger_columns.iter().any(|column| column.name == "fresh_at") {
             tables.run(&format!(
                 "ALTER TABLE {} ADD COLUMN IF NOT EXISTS fresh_at timestamptz",
                 tables.ledger
@@ -322,8 +318,10 @@ impl Tables {
         let staging = self.staging(topic);
         let target = self.target(topic);
         let names = name_list(columns.names());
+        // The state is read to lock its row.
         self.stored_state(topic)?;
-        if !self.check_owner(topic)? {
+        let table_exists = self.check_owner(topic)?;
+        if !table_exists {
             self.run(&format!("ALTER TABLE {staging} RENAME TO {}", quote_identifier(&copy_name(topic))))?;
             return self.alter(topic, &self.key_actions(topic, &columns.key)?);
         }

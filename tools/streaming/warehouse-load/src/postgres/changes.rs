@@ -232,7 +232,7 @@ impl Database for ChangeDatabase<'_, '_> {
         let line = ndjson::Line { bytes: line, number, offset: 0, length_bytes: length };
         let is_enabled = self.loader.rejects.is_enabled();
         let location = format!("{}: line {number}", self.layout.context);
-        // The row of such a change is in the gap.
+        // The change omits unchanged columns, and the row that has them may be in a batch that the table lacks.
         let is_in_gap = !is_enabled && error.rule == Some("unchanged");
         if is_in_gap && cli::skips_change(&location, &error.message, !self.has_warned_of_gap) {
             self.has_warned_of_gap = true;

@@ -109,6 +109,7 @@ impl Follower {
                     self.added.insert(name, is_placeholder);
                 }
                 (Some(column), _) if column.is_generated || fits(column, value) => {}
+                // This run has added the column, so its type may change even without `Extent::AddAndWiden`.
                 (Some(column), Some(is_placeholder)) => {
                     let wanted = declared.unwrap_or_else(|| inferred_column(&name, value));
                     let takes_any = *is_placeholder || wanted.value_type == ValueType::Text(None);
@@ -249,6 +250,7 @@ fn typed_column(name: &str, value_type: ValueType) -> Column {
 /// Returns the column for a type of `BAREPLANE_COLUMNS`. That does not tell whether a time has a zone, but its
 /// value does.
 fn declared_column(name: &str, type_word: &str, value: Value) -> Option<Column> {
+    // The first 11 bytes are the date and its separator. The date's own `-` is no offset.
     let has_zone = |time: &str| time.get(11..).is_none_or(|clock| clock.contains(['Z', 'z', '+', '-']));
     let value_type = match type_word {
         "bool" => ValueType::Bool,
@@ -300,7 +302,8 @@ fn inferred_column(name: &str, value: Value) -> Column {
 /// Returns a column of the same kind that takes its own values and those of `other`, if there is one.
 fn widened(column: &Column, other: ValueType) -> Option<Column> {
     use ValueType::{Decimal, Int, Real, Text, Timestamp, TimestampTz};
-    // A domain has another name, and would lose its constraints.
+    // Only these built-in types are widened. A domain over one of them has another name, and would lose its
+    // constraints.
     let names = ["smallint", "integer", "bigint", "numeric", "real", "character varying", "timestamp"];
     let type_name = column.sql_type.split('(').next().unwrap_or_default();
     if column.is_array || !names.contains(&type_name) {

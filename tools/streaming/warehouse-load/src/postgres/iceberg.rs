@@ -70,7 +70,8 @@ impl LakeCopy for Loader<'_> {
         self.prepare(step)?;
         self.end_alarm(step);
 
-        // Empty columns take any type, so rows go first, unless they must be compared with the new ones.
+        // The old rows are deleted first, since the columns of an empty table can take any type. Under
+        // `Guard::Contained` they stay until they have been compared with the new ones.
         let mut deleted = 0;
         if let Scope::All(guard @ (Guard::None | Guard::AtMost(_))) = step.scope {
             deleted = self.delete_all(&context)?;

@@ -82,10 +82,16 @@ impl FlattenedFilter {
             has_payload |= name == "payload" && self.applies_payloads;
         });
 
-        let is_change = || Decoder::default().decode(line) != Ok(None);
-        result.is_ok()
-            && (self.applies_messages && is_message(line) || (is_marked || has_payload) && is_change())
-            && !message::change::is_change(line)
+        let decodes_as_change = || Decoder::default().decode(line) != Ok(None);
+        if result.is_err() {
+            return false;
+        }
+
+        let is_applied_message = self.applies_messages && is_message(line);
+        let is_applied = is_applied_message || (is_marked || has_payload) && decodes_as_change();
+
+        // A change in an envelope is not a flattened one.
+        is_applied && !message::change::is_change(line)
     }
 }
 
@@ -215,7 +221,8 @@ pub(super) fn read(
     }
 }
 
-/// Reads all lines into the sink that the first one decides on, except for those after its plain rows.
+/// Reads all lines into the sink that the first JSON object decides on; the lines before that one are held back. If a
+/// flattened change follows plain rows, it and all later lines go to the returned [`Remainder`] instead.
 fn read_first_kind(
     loader: &mut Loader,
     identity: &LoadIdentity,
@@ -224,6 +231,7 @@ fn read_first_kind(
 ) -> Result<(Content, Option<Remainder>, String), Failure> {
     let filter = FlattenedFilter::new(loader);
     let mut remainder = None;
+    // The loader moves into the sink when that is chosen.
     let mut loader = Some(loader);
     let mut sink = None;
     let mut held_lines = Vec::new();

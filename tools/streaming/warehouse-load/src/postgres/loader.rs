@@ -120,14 +120,18 @@ impl Loader<'_> {
         let oid = format!("pg_catalog.to_regclass({})", quote_literal(&self.qualified(&self.target.table)));
         let has_others =
             format!("(SELECT count(*) FROM pg_catalog.pg_index WHERE indrelid = {oid} AND indisunique) > 1");
+        // A foreign key refers to the table, and has another action on delete than NO ACTION (`a`).
         let is_referenced = format!(
             "EXISTS (SELECT FROM pg_catalog.pg_constraint WHERE confrelid = {oid} AND confdeltype <> 'a')"
         );
-        Ok(match () {
-            () if !self.holds(&has_others)? => OtherIndexes::None,
-            () if self.holds(&is_referenced)? => OtherIndexes::Referenced,
-            () => OtherIndexes::Replaceable,
-        })
+
+        if !self.holds(&has_others)? {
+            return Ok(OtherIndexes::None);
+        }
+        if self.holds(&is_referenced)? {
+            return Ok(OtherIndexes::Referenced);
+        }
+        Ok(OtherIndexes::Replaceable)
     }
 
     /// Runs `attempt`. If it violates a unique index, reverts it and runs `fallback`.
@@ -156,7 +160,8 @@ impl Loader<'_> {
         with_db_context(context, self.session.roll_back())
     }
 
-    /// Fails if the table has lost only some appended rows, since no load can be repeated then.
+    /// Sets `loss` if the ledger's loads are to be forgotten. Fails if the table has lost only some appended rows,
+    /// since no load can be repeated then.
     fn update_loss(&mut self) -> cli::Result<()> {
         self.loss = self.find_loss()?;
         if self.loss == Some(Loss::All) && !self.config.forgets_loads(!self.key_columns.is_empty())? {
@@ -228,6 +233,7 @@ impl Loader<'_> {
 
         let rows =
             with_db_context(context, self.session.query(&self.sql(Vec::new()).select_ledger_entry(id)))?;
+        // The columns are sha256, six counts, the format version and the source.
         let Some(row) = rows.first() else { return Ok(None) };
         let count_at =
             |index: usize| row[index].as_ref().and_then(|text| text.parse().ok()).unwrap_or_default();
@@ -487,6 +493,7 @@ impl Loader<'_> {
         let [mut inserted, mut updated] = parse_counts(&counts);
         let [missing_keys] = self.query_counts(context, &sql.count_missing_keys())?;
         let rows_in_table = staged_rows.saturating_sub(missing_keys);
+        // The merge into a partitioned table reports all affected rows as inserted.
         if let Some([existing_keys]) = existing_keys {
             let affected_rows = inserted;
             inserted = rows_in_table.saturating_sub(existing_keys).min(affected_rows);

@@ -35,6 +35,8 @@ impl Loader<'_> {
         self.holds(&format!("pg_catalog.to_regclass({}) IS NOT NULL", quote_literal(quoted_name)))
     }
 
+    /// Returns `TABLE l WHERE …`, which follows a `FROM` and selects the target's rows in the ledger or in the table of
+    /// versions. More conditions may be added with `AND`.
     pub(super) fn own_rows(&self, table: &str) -> String {
         format!("{} l WHERE target = {}", self.qualified(table), quote_literal(&self.table_name()))
     }
@@ -56,7 +58,8 @@ impl Loader<'_> {
         ))
     }
 
-    /// Returns the condition that one of the catalog rows of `from` was written after the last load.
+    /// Returns the condition that one of the catalog rows of `from` was written after the last load. `from` has the
+    /// form `CATALOG c WHERE …`. The transaction that wrote a row is its `xmin`, and a later one has a lower age.
     fn is_after_loads(&self, from: &str) -> String {
         let age = format!("SELECT min(pg_catalog.age(c.xmin)) FROM {from} AND pg_catalog.age(c.xmin) >= 0");
         let loads = self.own_rows(self.ledger);
@@ -172,8 +175,9 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Returns the number of the last batch of this run's stream, if the table lacks the one before this run's. A
-    /// table that has rows, but no batch of the stream, was filled in another way.
+    /// Looks for missing batches before this run's. If there is such a gap, returns the number of the last batch of the
+    /// stream that the table has, or 0 if it has none. A table that has rows, but no batch of the stream, was filled in
+    /// another way, and has no gap.
     pub(super) fn find_gap(&self) -> cli::Result<Option<u64>> {
         let Some(batch) = self.batch.as_ref().filter(|batch| batch.previous_number() > 0) else {
             return Ok(None);

@@ -251,6 +251,7 @@ fn load_input(
             let mut rows = source.rows()?;
             let mut actual_sha256 = input::read_lines(&mut rows, &context, on_line)?;
             if rows.is_csv() && initial_sha256.as_ref() != Some(&actual_sha256) {
+                // The rows were read with the table's types, but `hash_file` leaves those out if it can.
                 actual_sha256 = source.hash_file(&context)?.unwrap_or(actual_sha256);
             }
             Ok(input::require_unchanged(initial_sha256.as_deref(), actual_sha256, &context)?)

@@ -249,8 +249,12 @@ fn with_era(text: Cow<str>) -> Cow<str> {
 fn in_four_digit_year(text: &str) -> Option<String> {
     let (text, is_bc) = text.strip_suffix(" BC").map_or((text, false), |text| (text, true));
     let (year, rest) = text.split_once('-')?;
-    let year = year.parse::<i32>().ok().filter(|year| *year > if is_bc { 0 } else { 9999 })?;
-    Some(format!("{}-{rest}", 2000 + if is_bc { 1 - year } else { year }.rem_euclid(400)))
+    let min_year = if is_bc { 1 } else { 10_000 };
+    let year = year.parse::<i32>().ok().filter(|year| *year >= min_year)?;
+
+    // 1 BC is the year 0, and the calendar repeats every 400 years.
+    let iso_year = if is_bc { 1 - year } else { year };
+    Some(format!("{}-{rest}", 2000 + iso_year.rem_euclid(400)))
 }
 
 fn type_mismatch(column: &Column, kind: &str) -> String {

@@ -112,6 +112,7 @@ impl<'a> ChangeDatabase<'a> {
         }
 
         let is_valid = |row: &str| self.encoder.encode([row.as_bytes()]).is_ok_and(|(_, count)| count == 1);
+        // The encoder leaves out invalid rows without naming them, so the first is found by bisection.
         let mut suspects = rows;
         while suspects.len() > 1 {
             let (first, second) = suspects.split_at(suspects.len() / 2);

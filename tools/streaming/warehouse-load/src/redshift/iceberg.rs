@@ -72,7 +72,7 @@ impl LakeCopy for Loader<'_> {
         let outcome = self.run_batch(&batch, step, &files, &context);
         match &outcome {
             Ok(Outcome::Loaded(_) | Outcome::Overtaken) => self.clean_up(table, &step.cursor)?,
-            // The statements may still run.
+            // After an outage or an interruption (status 3), the statements may still run and need their files.
             Err(error) if error.status() == 3 => {}
             Ok(Outcome::RolledBack) | Err(_) => stage.remove_own().context(context)?,
         }

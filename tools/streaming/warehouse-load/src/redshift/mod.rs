@@ -179,7 +179,8 @@ impl<'a> Loader<'a> {
     }
 }
 
-/// Returns whether the table has no rows. A user who only appends may lack the privilege to see that.
+/// Returns whether the table has no rows. A user who only appends may lack the privilege to see that, so a permanent
+/// error counts as no. An outage (status 3) is passed on.
 fn is_empty(api: &mut DataApiClient, sql: &Statements, context: &str) -> cli::Result<bool> {
     match api.query(context, sql.select_any_row()) {
         Ok(rows) => Ok(rows.is_empty()),
@@ -202,7 +203,7 @@ fn has_lost_rows(
     if api.query(context, sql.select_table(&versions))?.is_empty() {
         return Ok(true);
     }
-    // Changes may have deleted all rows.
+    // Changes may have deleted all rows. Then no key has the action `u`, which marks a row that exists.
     let actions = api.query(context, sql.select_version_actions(&versions))?.concat();
     Ok(actions.is_empty() || actions.iter().flatten().any(|action| action == "u"))
 }

@@ -357,6 +357,8 @@ impl Statements {
     fn insert_ledger_entry(&self, entry: &LedgerEntry) -> String {
         let LedgerEntry { id, source, sha256, rows } = entry;
         let literals = [&*self.table_name(), id, source, sha256].map(literal).join(", ");
+        // The counts are inserted, updated, unchanged and superseded. `a.n` is the number of converted rows, and `b.n`
+        // that of those whose key exists.
         let (counts, from_clause) = if self.key_columns.is_empty() || *rows == 0 {
             (format!("{rows}, 0, 0, 0"), String::new())
         } else {

@@ -95,6 +95,7 @@ impl<'a> RowWriter<'a> {
             if let Change::Row(change) = change {
                 self.push(index, change)?;
             } else {
+                // A truncate also removes the rows that are not written yet.
                 self.pending.clear();
                 self.appended.clear();
                 self.session.execute(&format!("DELETE FROM {}", self.table))?;
@@ -122,13 +123,17 @@ impl<'a> RowWriter<'a> {
         self.rejected
     }
 
+    /// Encodes a row, and notes its substitutes. If it is invalid, records it as rejected and returns `None`.
     fn encode(&mut self, index: usize, json: &str) -> Option<Row> {
         let mut text = Vec::with_capacity(json.len());
         let written = self.encoder.write(json.as_bytes(), &mut text);
         self.substituted.extend(
             std::mem::take(&mut self.encoder.substitutions).into_iter().map(|substitute| (index, substitute)),
         );
-        written.map_err(|error| self.rejected.push((index, error))).ok()?;
+        if let Err(error) = written {
+            self.rejected.push((index, error));
+            return None;
+        }
         Some((index, text))
     }
 

@@ -290,6 +290,8 @@ fn ledger_entry(sql: &Statements, step: &Step, files: &StagedFiles) -> String {
         [&sql.table_name(), &step.cursor.to_string(), &step.source, &files.sha256].map(|text| literal(text));
     let added = files.added_rows;
 
+    // `w.n` rows are written, of which `u.n` update a row, and `d.n` are deleted. The counts follow `LOAD_COLUMNS`:
+    // rows, inserted, updated, unchanged, superseded and rejected.
     format!(
         "INSERT INTO {} ({LOAD_COLUMNS}) SELECT {}, {added} + d.n, w.n - u.n, u.n, 0, {added} - w.n, 0, GETDATE() \
          FROM {} AS w, {updated} AS u, {deleted} AS d",
