@@ -139,9 +139,12 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     path.into()
 }
 
-/// Returns the SHA-256 of the last 4096 (or fewer) bytes before `offset`.
+/// The number of bytes at the end of a file by which a checkpoint recognizes it.
+pub(crate) const HASHED_TAIL_BYTES: u64 = 4096;
+
+/// Returns the SHA-256 of the last [`HASHED_TAIL_BYTES`] (or fewer) bytes before `offset`.
 pub(crate) fn sha256_before(file: &File, offset: u64) -> std::io::Result<String> {
-    let tail_len = offset.min(4096);
+    let tail_len = offset.min(HASHED_TAIL_BYTES);
     let mut tail_bytes = vec![0; usize::try_from(tail_len).unwrap_or_default()];
     file.read_exact_at(&mut tail_bytes, offset - tail_len)?;
     Ok(files::sha256_hex(&tail_bytes))

@@ -238,7 +238,14 @@ impl Spill {
         }
 
         let punch_hole_flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
+        // The checkpoint has the hash of the file's end, so that must stay as it is.
+        let kept_from = self.end_offset.saturating_sub(checkpoint::HASHED_TAIL_BYTES);
         for (from, to) in self.obsolete_ranges.drain(..) {
+            let to = to.min(kept_from);
+            if to <= from {
+                continue;
+            }
+
             // If the file system cannot punch holes, the space is freed when all windows are closed.
             if let (Ok(from), Ok(length)) = (i64::try_from(from), i64::try_from(to - from)) {
                 let _best_effort = fallocate(&self.file, punch_hole_flags, from, length);
@@ -334,19 +341,36 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn spill_file_is_accessible_only_to_its_owner() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("cp.spool");
-        let windows = event_windows::Windows::Tumbling { size_us: 1 };
-        let plan = Plan {
-            windows,
+    fn plan() -> Plan {
+        Plan {
+            windows: event_windows::Windows::Tumbling { size_us: 1 },
             watermark_delay_us: 0,
             lateness_us: 0,
             emit: event_windows::Emit::Final,
             aggregates: Vec::new(),
-        };
-        assert!(Spill::open(&path, SpillIndex::default(), 0, &plan).is_ok());
+        }
+    }
+
+    #[test]
+    fn a_checkpoint_opens_after_the_window_at_the_end_of_its_file_has_closed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("cp.spool");
+        std::fs::write(&path, [7; 20_000]).unwrap();
+        let end_sha256 = checkpoint::sha256_before(&File::open(&path).unwrap(), 20_000).unwrap();
+        let index = SpillIndex { end: 20_000, windows: [(5, vec![(0, 1000)])].into(), end_sha256 };
+
+        let mut spill = Spill::open(&path, index.clone(), 0, &plan()).unwrap();
+        spill.obsolete_ranges.push((1000, 20_000));
+        spill.deallocate_obsolete().unwrap();
+
+        assert!(Spill::open(&path, index, 0, &plan()).is_ok());
+    }
+
+    #[test]
+    fn spill_file_is_accessible_only_to_its_owner() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("cp.spool");
+        assert!(Spill::open(&path, SpillIndex::default(), 0, &plan()).is_ok());
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
     }
 }
