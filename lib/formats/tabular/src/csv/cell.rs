@@ -169,8 +169,8 @@ impl Kind {
             Self::Json => {
                 let start = out.len();
                 typed_json::write::json(cell, out);
-                // Invalid JSON is written as a string, so it starts with a quote.
-                if out[start] != cell[0] {
+                // Invalid JSON is written as a string, and only that is longer than the cell.
+                if out.len() - start > cell.len() {
                     return Err(Mismatch::Type("JSON"));
                 }
             }
