@@ -165,7 +165,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Plan(edit_args) => {
             let edited_image = edit_args.plan_edit()?;
             edited_image.emit_records(out)?;
-            Ok(Answer::from(edited_image.revisions.is_empty() && edit_args.check_required(&edited_image)))
+            let has_required_keys = edit_args.check_required(&edited_image);
+            Ok(Answer::from(edited_image.revisions.is_empty() && has_required_keys))
         }
         Command::Apply(edit_args) => {
             let edited_image = edit_args.plan_edit()?;
