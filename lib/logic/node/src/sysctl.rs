@@ -147,6 +147,8 @@ fn accept_ra_tunables(files: &SysctlFiles, machine: &Machine, requirements: &Req
             return effective_values.any(|value| value == "1");
         }
 
+        // No other file sets it. The live value tells whether the interface accepts advertisements, unless the
+        // managed file has changed that value already.
         let is_managed = files
             .assignments
             .iter()
@@ -160,6 +162,7 @@ fn accept_ra_tunables(files: &SysctlFiles, machine: &Machine, requirements: &Req
         .collect()
 }
 
+/// Checks the live and the persistent value of each parameter, and adds the file and the settings that correct them.
 pub(crate) fn check(
     machine: &Machine,
     requirements: &Requirements,
@@ -177,6 +180,7 @@ pub(crate) fn check(
     if tunables_to_check.iter().any(|tunable| tunable.key == IPV6_FORWARDING) {
         tunables_to_check.extend(accept_ra_tunables(&sysctl_files, machine, requirements));
     }
+    // The managed file must not lower a limit that an administrator has raised.
     for tunable in tunables_to_check.iter_mut().filter(|tunable| tunable.min_value.is_some()) {
         tunable.desired_value = tunable.desired_value.max(sysctl_files.largest_value(&tunable.key));
     }
@@ -346,6 +350,7 @@ fn check_persistent_value(
         Some(value) => format!("{name} = {value}"),
         None => format!("-{name}"),
     };
+    // If the value would be wrong even after node-prep has written its file, another file overrides it.
     if let Some((when, Some(winner))) = planned
         .effective_assignments(&tunable.key)
         .into_iter()
@@ -362,6 +367,7 @@ fn check_persistent_value(
         return;
     }
 
+    // Otherwise the files are checked as they are now.
     let winners = files.effective_assignments(&tunable.key);
     match winners.into_iter().find(|(_, assignment)| !is_acceptable(assignment)) {
         None => {

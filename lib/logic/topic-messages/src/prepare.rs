@@ -81,7 +81,8 @@ impl RecordPreparer {
         self.check_size(record).map(|()| delivery)
     }
 
-    /// Leaves a bare mark unchanged, and in its partition. Without one in this topic, it concerns all partitions.
+    /// Chooses the partitions of a bare mark: a message without a value that only marks the start or the end of a
+    /// snapshot. It goes to its own partition if this topic has that one, and to all partitions otherwise.
     fn place_bare_mark(&self, mark: &mut ProducerRecord) -> Result<Delivery, InvalidMessage> {
         if let Some(partition) = self.fixed_partition(mark)? {
             mark.partition = Some(partition);
@@ -165,6 +166,8 @@ impl RecordPreparer {
         found.filter(has_key).ok_or_else(|| InvalidMessage::field("value", "a tombstone has no fields"))
     }
 
+    /// Sets the key and the headers from the record's fields. An update that changes the key is split in two: the
+    /// record becomes an insert of the new key, and the delete of the old key is returned in the [`Delivery`].
     fn set_key_and_headers(&mut self, record: &mut ProducerRecord) -> Result<Delivery, InvalidMessage> {
         let FoundFields { values, change, old_values, has_placeholder } = self.find_fields(record)?;
         self.has_seen_changes |= change.is_some();
@@ -192,6 +195,7 @@ impl RecordPreparer {
         let old_key = if old_values.is_empty() { None } else { Some(self.build_key(&old_values)?) };
 
         // The partitioners scatter messages with a null or empty key, but changes must stay in order.
+        // So such a change goes to partition 0, unless the record has a fixed partition.
         let partition_of = |key: &Option<Vec<u8>>| {
             let is_scattered = match self.partitioning {
                 Partitioning::Key(kafka::Partitioner::Murmur2) => key.is_none(),
@@ -201,9 +205,9 @@ impl RecordPreparer {
         };
         let partition = partition_of(&key);
 
-        let (Some(old_key), Some(change), Some(update)) =
-            (old_key.filter(|old_key| *old_key != key), change, &record.value)
-        else {
+        let replaced_key = old_key.filter(|old_key| *old_key != key);
+        let (Some(old_key), Some(change), Some(update)) = (replaced_key, change, &record.value) else {
+            // The key stays the same, so one message is enough.
             record.partition = partition;
             record.key = key.map(Cow::Owned);
             record.headers.extend(headers);

@@ -25,10 +25,10 @@ pub struct Settings {
     pub has_own_keys: bool,
 }
 
-/// Checks that the messages do not get a key which their table has given up.
+/// Checks that `key_paths` are not a former key of the source table, which may no longer identify its rows.
 ///
 /// # Errors
-/// Fails if they do, unless gaps are accepted.
+/// Fails if they are. With `accepts_gaps`, it only warns.
 pub fn check_source_key(
     columns: &SourceColumns,
     key_paths: &[String],

@@ -74,6 +74,7 @@ impl FieldFinder {
         let mut values: Vec<_> = self.slots.iter().map(|(slot, _)| selected[*slot]).collect();
         let may_be_change = self.has_envelope_path || values.contains(&Value::Missing);
         let Some(change) = may_be_change.then(|| change::read(value)).flatten() else {
+            // It is no change record. The fields may still be inside Kafka Connect's wrapper.
             if let Some(row) = may_be_change.then(|| connect_payload(value)).flatten() {
                 let missing = values
                     .iter_mut()
