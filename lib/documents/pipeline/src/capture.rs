@@ -231,8 +231,10 @@ impl Pipeline {
         self.captures.iter().find(|capture| capture.name == name)
     }
 
-    /// Returns the index of the capture that writes a topic which has no other writer. A pattern also matches the topics
-    /// of other programs, so it counts only if a query reads the topic as a table.
+    /// Returns the index of the capture that writes a topic which has no other writer.
+    ///
+    /// A capture that names the table comes first. A pattern in `tables` also matches the topics of other programs, so
+    /// it counts only if a query reads the topic as a table. Of several such captures, the longest prefix wins.
     pub(crate) fn capture_index(&self, topic: &str) -> Option<usize> {
         if let Some(index) = self.captures.iter().position(|capture| capture.names_table_of(topic)) {
             return Some(index);
@@ -255,7 +257,7 @@ impl Pipeline {
         native.map(|source| (source, self.capture_of(source)))
     }
 
-    /// Returns the captures, and then those that stand for sources.
+    /// Returns the document's captures, followed by a capture of one table for each source that db-capture runs.
     pub fn all_captures(&self) -> Vec<Capture> {
         self.captures.iter().cloned().chain(self.captured_sources().map(|(_, capture)| capture)).collect()
     }

@@ -310,7 +310,8 @@ impl Validator<'_> {
             let Sink::Warehouse(warehouse) = sink else { continue };
             let key_path = |key: &str| format!("sinks[{n}].{key}");
             if canonical_scheme(&warehouse.url) == "postgres" {
-                // An absent key is located at its sink.
+                // The message names the key as the document spells it. `locate` returns the position of the sink for
+                // an absent key, so another position means that the document has `newer_by`.
                 let uses_alias =
                     self.tree.locate(&key_path("newer_by")) != self.tree.locate(&format!("sinks[{n}]"));
                 let version_key = if uses_alias { "newer_by" } else { "version_field" };
@@ -324,7 +325,7 @@ impl Validator<'_> {
             }
 
             let lake_url = self.pipeline.sinks.iter().find_map(|sink| match sink {
-                Sink::Lake(lake_url) if lake_url.name == warehouse.from => Some(&*lake_url.url),
+                Sink::Lake(lake) if lake.name == warehouse.from => Some(&*lake.url),
                 _ => None,
             });
             if canonical_scheme(&warehouse.url).starts_with("redshift")

@@ -10,7 +10,9 @@ struct CronField {
     value_names: &'static str,
 }
 
+/// The index of the day of the month in [`FIELDS`].
 const DAY: usize = 2;
+/// The index of the day of the week in [`FIELDS`].
 const WEEKDAY: usize = 4;
 
 const FIELDS: [CronField; 7] = [
@@ -74,6 +76,8 @@ fn normalize(text: &str) -> Result<String, String> {
 }
 
 impl CronField {
+    /// Normalizes the upper-case text of the field at `index` in [`FIELDS`]; `None` if it is invalid. As a day of the
+    /// month, `L` is the last day, and `15W` is the working day nearest to the 15th.
     fn normalize(&self, index: usize, text: &str) -> Option<String> {
         if text == "?" && matches!(index, DAY | WEEKDAY) {
             return Some("*".to_owned());
@@ -115,6 +119,7 @@ impl CronField {
         Some(match range.split_once('-') {
             None if range == "*" => item.to_owned(),
             None => format!("{}{step}", self.value(range)?),
+            // Sunday is both 0 and 7. At the end of a range of weekdays, it must be 7.
             Some((first, "SUN")) if self.max == 7 && self.value(first)? > 0 => {
                 format!("{}-7{step}", self.value(first)?)
             }

@@ -234,6 +234,7 @@ fn decode_source(field: &Field) -> Source {
     source.name = keys.required("name", validators::label).unwrap_or_default();
     source.engine = keys.optional_or("engine", SourceEngine::default(), |f| f.one_of(&engine_choices));
     source.from = keys.required("from", validators::name).unwrap_or_default();
+    // Stored documents have this key. It is accepted and ignored.
     keys.former("role");
     source.table = keys.required("table", validators::name).unwrap_or_default();
     source.columns = keys.optional_or("columns", Vec::new(), names_or_empty);

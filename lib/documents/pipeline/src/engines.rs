@@ -12,6 +12,7 @@ pub fn is_nifi_identifier(name: &str) -> bool {
     name.starts_with(|c: char| !c.is_numeric()) && name.chars().all(|c| c.is_alphanumeric() || c == '_')
 }
 
+/// Returns the path and the reason of each limit that applies. A limit is given as whether it applies, path and reason.
 pub(crate) fn applicable<const N: usize>(limits: [(bool, String, &str); N]) -> Vec<Unsupported> {
     limits.into_iter().filter(|limit| limit.0).map(|(_, path, reason)| (path, reason.to_owned())).collect()
 }

@@ -56,7 +56,7 @@ impl FieldPath {
         &self.0.nested_names
     }
 
-    /// Formats the path for [`ndjson::Named`], keeping pointer notation if it was written that way.
+    /// Formats the path for [`ndjson::FieldNameChecker`], keeping pointer notation if it was written that way.
     pub fn lookup_path(&self) -> String {
         if self.0.is_pointer { self.pointer() } else { self.to_string() }
     }

@@ -22,7 +22,7 @@ pub enum TopicKind {
     Snapshots,
     /// Results, each of which replaces the last one with its key.
     Revisions,
-    /// The same, with a tombstone for a result that is gone.
+    /// Like `Revisions`, and with a tombstone for a result that is gone.
     Results,
     /// Change records.
     Changes,
@@ -36,7 +36,8 @@ pub enum Storage {
     Append,
     /// Each snapshot replaces all rows.
     Replace,
-    /// A row replaces the one with the same values in these columns. If there are none, the messages name them.
+    /// A row replaces the one with the same values in these columns. An empty list means that the messages
+    /// name the key columns themselves.
     ByKey(Vec<String>),
 }
 
@@ -51,6 +52,7 @@ struct Node {
     producers: Vec<StepId>,
     kind: TopicKind,
     storage: Storage,
+    /// Whether it has the rows of only one table, so that a snapshot in it stands for all its rows.
     has_marks: bool,
 }
 
@@ -58,7 +60,7 @@ struct Node {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Edges {
     nodes: BTreeMap<String, Node>,
-    /// The steps that read their own output, directly or through other steps, and those behind them.
+    /// The steps that read their own output, directly or through other steps, and the steps downstream of those.
     blocked: Vec<StepId>,
 }
 

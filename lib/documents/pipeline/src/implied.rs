@@ -60,7 +60,8 @@ impl Pipeline {
                 parts.push(sink.for_results(results.iter().cloned().collect()));
             }
 
-            // The others follow the last entry, whose index the messages name.
+            // The first part takes the sink's place. The others go to the end of the list, so that every sink keeps
+            // the index by which a problem is located in the document.
             let mut parts = parts.into_iter();
             if let Some(first) = parts.next() {
                 *sink = first;

@@ -95,7 +95,9 @@ pub(crate) fn positive_span(field: &Field) -> Option<Span> {
 pub(crate) fn url(field: &Field, schemes: &[&str]) -> Option<String> {
     let url_text = field.text()?;
     let scheme = url_text.split_once(':').map_or("", |(scheme, _)| scheme);
-    if matches!(scheme, "env" | "file") && !(scheme == "file" && schemes.contains(&"file")) {
+    // Where `file` is one of the schemes, `file:PATH` is the URL itself.
+    let is_reference = scheme == "env" || (scheme == "file" && !schemes.contains(&"file"));
+    if is_reference {
         let is_valid = url_text.parse::<SecretRef>().is_ok();
         if !is_valid {
             field.report("use env:NAME or file:PATH");

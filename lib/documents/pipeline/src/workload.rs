@@ -33,7 +33,8 @@ pub struct Workload {
     pub storage: Option<Size>,
 }
 
-/// A query keeps this number in its checkpoint, and writes files for each partition in each batch.
+/// The number of Spark's shuffle partitions for each executor. It is small, since a query writes files for each
+/// partition in each batch. A query's checkpoint fixes the total.
 const PARTITIONS_PER_EXECUTOR: u32 = 4;
 
 impl Workload {

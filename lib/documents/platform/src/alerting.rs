@@ -113,7 +113,8 @@ pub struct WebhookFields<'a> {
     pub labels: Labels<'a>,
     /// The start of the problem, in RFC 3339.
     pub starts_at: &'a str,
-    /// Now for the end of a problem, and far ahead for its start, in RFC 3339. Otherwise Alertmanager ends it by itself.
+    /// The end of the alert, in RFC 3339. It is the current time for a resolved problem. For a new problem it is far
+    /// in the future, because Alertmanager would otherwise resolve the alert by itself.
     pub ends_at: &'a str,
     /// The key of a service in `PagerDuty`.
     pub routing_key: &'a str,
@@ -201,7 +202,9 @@ impl WorkingHours {
     /// Whether they have this minute of a day, which counts from Monday as 0.
     pub fn contains(&self, day: usize, minute: u16) -> bool {
         let [first, last] = self.days;
-        (day + 7 - first) % 7 <= (last + 7 - first) % 7 && self.minutes.contains(&minute)
+        // The days may wrap around the end of the week, as in `sat-wed`.
+        let days_after_first = |day: usize| (day + 7 - first) % 7;
+        days_after_first(day) <= days_after_first(last) && self.minutes.contains(&minute)
     }
 }
 
@@ -212,7 +215,7 @@ impl crate::Platform {
     }
 }
 
-/// Derives the password of that user from the cluster's key, which the control planes have already.
+/// Derives the password of the heartbeat's Zabbix user from the cluster's key, which the control planes have already.
 pub fn heartbeat_password(psk: &str, sha256_hex: impl Fn(&[u8]) -> String) -> String {
     format!("aA1-{}", sha256_hex(format!("heartbeat {}", psk.trim().to_lowercase()).as_bytes()))
 }

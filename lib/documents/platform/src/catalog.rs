@@ -71,7 +71,8 @@ pub(crate) const CATALOG: [Entry; 10] = [
     ),
 ];
 
-/// The values that Bareplane itself reads, by add-on. None of them is a secret. A volume cannot shrink.
+/// The values that Bareplane itself reads: the add-on, the value's name, and the class of a change to it. None of them
+/// is a secret. A smaller `storage` is impossible whatever its class here, since a volume cannot shrink.
 pub(crate) const VALUE_CLASSES: [(&str, &str, ChangeClass); 12] = [
     ("cert-manager", "ca_file", Rolling),
     ("cert-manager", "ca_key", Rolling),
@@ -116,12 +117,20 @@ pub(crate) fn value_changes(old: &Addon, new: &Addon) -> Option<Vec<KeyChange>> 
 impl Addon {
     /// Returns a value or its default; null if there is neither.
     pub fn value(&self, name: &str) -> Value {
-        self.values.get(name).cloned().unwrap_or_else(|| match self.value_class(name).map(|_| name) {
-            Some("replicas") => DEFAULT_REPLICAS.into(),
-            Some("memory") => "2Gi".into(),
-            Some("storage") => "100Gi".into(),
+        if let Some(value) = self.values.get(name) {
+            return value.clone();
+        }
+
+        // Only the values that Bareplane itself reads have defaults.
+        if self.value_class(name).is_none() {
+            return Value::Null;
+        }
+        match name {
+            "replicas" => DEFAULT_REPLICAS.into(),
+            "memory" => "2Gi".into(),
+            "storage" => "100Gi".into(),
             _ => Value::Null,
-        })
+        }
     }
 
     /// Returns the class of a value that Bareplane itself reads.
@@ -204,7 +213,8 @@ impl Platform {
 
             let mut addon = addon.clone().resolve();
 
-            // Objects of a chart's own kinds can be applied only after it, and deleted only before it.
+            // Two charts have custom resources, which can be applied only after the chart and deleted only before it.
+            // They become an add-on of their own, with this name and with these keys of the chart's values.
             let (name, keys): (_, &[&str]) = match addon.name.as_str() {
                 "metallb" => (METALLB_POOL, &["addresses"]),
                 "cert-manager" => (ISSUER, &ISSUER_VALUES),
@@ -230,7 +240,7 @@ impl Platform {
     }
 
     /// Returns the ports of the catalog's add-ons: `http`, `https`, `elasticsearch`, `kibana`, `kafka` and `kafka-N`.
-    /// A listener of the document with the same port decides the rest.
+    /// If the document lists a listener with the same port, all settings but the name are taken from that one.
     pub fn addon_listeners(&self) -> Vec<Listener> {
         let port = |endpoint: Option<&String>| Some(host_and_port(endpoint?)?.1);
         // Each has a name, a port, and its default node port as an offset into their range.
@@ -264,7 +274,7 @@ impl Platform {
         };
 
         let mut listeners: Vec<_> = ports.into_iter().filter_map(listener).collect();
-        // A client that knows a broker's port does not need the bootstrap port.
+        // A client can connect to a broker's port without the bootstrap port, so the brokers inherit its `allow`.
         if let Some(bootstrap) = listeners.iter().find(|listener| listener.name == "kafka").cloned() {
             let brokers = listeners.iter_mut().filter(|listener| listener.name.starts_with("kafka-"));
             for broker in brokers.filter(|broker| broker.allow.is_empty()) {

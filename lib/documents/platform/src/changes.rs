@@ -43,6 +43,7 @@ macro_rules! classes {
     ($section:ident { $($class:ident: $($field:ident),+;)+ } $(derived $derived:ident)?) => {
         impl $crate::changes::Keys for $section {
             fn keys() -> Vec<$crate::changes::Key> {
+                // This pattern has no `..`, so it does not compile if a field is left out.
                 let _lists_all_fields = |Self { $($($field: _,)+)+ $($derived: _)? }: &Self| ();
                 vec![$($($crate::changes::Key::new(
                     stringify!($field),
@@ -232,7 +233,8 @@ fn items(collection: &Value) -> BTreeMap<String, &Value> {
     items
 }
 
-/// Corrects the class where it depends on the values.
+/// Corrects the class where it depends on the values. Also drops the changes within a removed add-on, and splits a
+/// change of a catalog add-on's `values` into one for each value.
 fn refine(mut change: KeyChange, before: &Platform, after: &Platform) -> Vec<KeyChange> {
     if let Some(name) = change.item_of("addons").map(str::to_owned) {
         let [old, new] =
@@ -242,10 +244,8 @@ fn refine(mut change: KeyChange, before: &Platform, after: &Platform) -> Vec<Key
             // The other keys of a removed add-on have no meaning.
             change.class = if is_removed { ChangeClass::DeletesData } else { ChangeClass::AtOnce };
             let is_whole = old.is_none() || new.is_none();
-            return (is_whole || change.key == format!("addons[{name}].remove"))
-                .then_some(change)
-                .into_iter()
-                .collect();
+            let is_meaningful = is_whole || change.key == format!("addons[{name}].remove");
+            return if is_meaningful { vec![change] } else { Vec::new() };
         }
 
         if change.key == format!("addons[{name}].values")
@@ -264,11 +264,13 @@ fn refine(mut change: KeyChange, before: &Platform, after: &Platform) -> Vec<Key
         change.class = ChangeClass::Downtime;
     }
 
+    // A larger `keep` deletes nothing.
     let is_raised = change.before.as_u64().zip(change.after.as_u64()).is_some_and(|(old, new)| new > old);
     if change.class == ChangeClass::DeletesData && is_raised {
         change.class = ChangeClass::AtOnce;
     }
 
+    // The API can move to another virtual address only if both documents have both addresses.
     let is_held = |platform: &Platform, vip| platform.all_vips().any(|held| held == vip);
     if change.key == "network.vips"
         && after.network.api_endpoint.is_none()

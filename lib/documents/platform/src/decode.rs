@@ -67,7 +67,8 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let mut accept = keys.optional_or("accept", Vec::new(), |f| f.list(Field::text));
     keys.finish();
 
-    // These two have no default that could be on, so `off` accepts the danger of their absence.
+    // These two protections need settings from the user, so they cannot be on by default, and their absence is a
+    // danger. Writing `off` for one of them accepts that danger.
     let written = root.value().to_json();
     for key in [OFFSITE, KAFKA_LOGIN] {
         if key.split('.').fold(&written, |section, name| &section[name]) == OFF {
@@ -102,7 +103,7 @@ fn is_off(field: &Field) -> bool {
     matches!(field.value(), yaml::Value::Text(text) if text == OFF)
 }
 
-/// Decodes a key that takes the value `off`, and has a default otherwise.
+/// Decodes a protection. Returns `None` if its value is `off` or invalid, and `default` if the key is absent.
 fn decode_protection<T>(
     keys: &mut MappingReader,
     key: &'static str,

@@ -78,7 +78,8 @@ impl Platform {
         self.firewall.as_ref().map_or(&[], |firewall| &firewall.open)
     }
 
-    /// Returns the networks to which `firewall.open` limits a port that it names alone; `None` if it does not.
+    /// Returns the networks to which `firewall.open` limits a port. It is limited only if an entry names exactly this
+    /// port, and every entry that covers it has `allow`. Otherwise the result is `None`.
     pub fn port_limit(&self, port: PortRange) -> Option<Vec<Cidr>> {
         let covering = || self.open_ports().iter().filter(move |open| open.port.contains(port));
         let is_limited =
@@ -105,6 +106,7 @@ impl Platform {
                     && (other.allow.is_empty() || has_all_sources && other.port == open.port)
             };
 
+            // This skips the entry itself. Of two equal entries, only the later one is reported.
             let mut others = entries.iter().enumerate().filter(|(n, other)| *n < index || *other != open);
             if let Some((n, _)) = others.find(|(_, other)| covers(other)) {
                 return Some(format!("{} has no effect beside firewall.open[{n}]", open.port));
@@ -130,8 +132,8 @@ impl Platform {
         if self.logging.as_ref()?.audit && path != "-" { Some(path) } else { None }
     }
 
-    /// Returns where to look at the certificate of `tls`: a node port on two workers, of which one may be down.
-    /// A listener itself may refuse the hosts.
+    /// Returns the addresses at which the certificate of `tls` can be inspected: a node port on two workers, since one
+    /// may be down. The balancers' listener is not used, because its `allow` may exclude the hosts.
     pub fn tls_endpoints(&self) -> Vec<String> {
         let kafka = self
             .logins
@@ -144,9 +146,13 @@ impl Platform {
         listeners.extend(self.load_balancing.iter().flat_map(|balancing| balancing.listeners.clone()));
         let node_port =
             |port| listeners.iter().find(|listener| listener.port == port).map(|listener| listener.node_port);
-        let https = node_port(443)
-            .or((!self.has_balancers()).then(|| self.node_port_range().start().saturating_add(443)));
-        let port = self.tls.as_ref().and(https.or_else(|| node_port(kafka?.1)));
+        let https = match node_port(443) {
+            // Without balancers, HTTPS has its default node port.
+            None if !self.has_balancers() => Some(self.node_port_range().start().saturating_add(443)),
+            listed => listed,
+        };
+        let https_or_kafka = https.or_else(|| node_port(kafka?.1));
+        let port = self.tls.as_ref().and(https_or_kafka);
         let workers = self.with_role(Role::Worker).filter_map(|host| host.addresses().next()).take(2);
         workers.filter_map(|address| Some(SocketAddr::new(address, port?).to_string())).collect()
     }

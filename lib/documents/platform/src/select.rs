@@ -89,6 +89,7 @@ fn tokenize(text: &str) -> Vec<&str> {
             Some(operator) => operator.len(),
             None => remaining_text
                 .match_indices(|c: char| c.is_whitespace() || "&|!=()".contains(c))
+                // The `!` in a wildcard such as `[!a]` does not end the token.
                 .find(|(end, _)| {
                     !remaining_text[..*end].ends_with('[') || !remaining_text[*end..].starts_with('!')
                 })

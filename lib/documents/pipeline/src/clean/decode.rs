@@ -95,7 +95,7 @@ pub(crate) fn rule(field: &Field) -> Option<Rule> {
                 Some(yaml::Problem { message, hint: Some(hint), .. }) => {
                     argument.report_with_hint(message, hint);
                 }
-                Some(name_node) => argument.report(name_node.message),
+                Some(problem) => argument.report(problem.message),
                 None => argument.report("unknown rule"),
             }
             return None;
@@ -110,7 +110,11 @@ fn decode_field_map<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Opt
     for (name, entry) in &entries {
         match name.parse::<FieldPath>() {
             Ok(path) if values_by_path.contains_key(&path) => entry.report(format!("`{path}` occurs twice")),
-            Ok(path) => drop(read(entry).map(|value| values_by_path.insert(path, value))),
+            Ok(path) => {
+                if let Some(value) = read(entry) {
+                    values_by_path.insert(path, value);
+                }
+            }
             Err(message) => entry.report(message),
         }
     }

@@ -1,5 +1,6 @@
-//! The conflicts of rows that show no deletes, and repeat edits: those of a cursor, and those that rules take out of
-//! change records.
+//! The conflicts of topics in which an edited row appears again, and a deleted row leaves no trace.
+//!
+//! A source with a cursor writes such a topic. So do cleaning rules that take the rows out of change records.
 
 use super::Conflict;
 use crate::graph::{Graph, Storage, TopicKind};
@@ -11,7 +12,7 @@ use crate::validators::canonical_scheme;
 /// What a reader does with the rows of a table.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Use {
-    /// It takes each for an event.
+    /// It counts each row as an event, and so counts an edited row again.
     Counts,
     /// It keeps each, and so every version of an edited row.
     Appends,
@@ -35,7 +36,8 @@ impl<'a> Graph<'a> {
         conflicts
     }
 
-    /// Only db-capture looks for open transactions, and only some databases show them.
+    /// Returns a conflict if the cursor could pass a row whose transaction commits late. Only db-capture looks for
+    /// open transactions, and only some databases show them.
     fn unsafe_cursor(self, step: &Step, source: &Source) -> Option<Conflict> {
         if source.mode != Mode::Incremental || source.is_cursor_declared_safe() {
             return None;
@@ -61,7 +63,9 @@ impl<'a> Graph<'a> {
         self.uses(&source.to).iter().any(|(_, usage)| *usage != Use::Counts)
     }
 
-    /// Returns the readers that rely on what the source does not declare, if its edited rows come again.
+    /// Returns the conflicts of a source that repeats edited rows and passes on no deletes. There is one if a reader
+    /// would misread an edit, and one if a reader would keep a deleted row, unless the source declares `never_edited`
+    /// or `never_deleted`.
     pub fn undeclared_changes(self, source: &'a Source) -> Vec<Conflict> {
         let Some(step) = self.pipeline.step(&source.name) else { return Vec::new() };
         let uses = self.uses(&source.to);

@@ -24,7 +24,8 @@ impl Graph<'_> {
         conflicts
     }
 
-    /// A snapshot or a truncate removes all rows, also those of other writers.
+    /// Returns a conflict if a table shares its topic with other writers. A snapshot or a truncate removes all rows,
+    /// also theirs.
     fn mixed_tables(self, step: &Step, topic: &str) -> Option<Conflict> {
         let holds_table = matches!(self.kind(topic), TopicKind::Snapshots | TopicKind::Changes);
         if !holds_table || self.has_marks(topic) {
@@ -96,7 +97,7 @@ impl Graph<'_> {
         is_json && self.producers(topic).iter().all(is_native)
     }
 
-    /// A warehouse's table follows that of its lake, so `mode` can only confirm that.
+    /// Returns a conflict if `mode` contradicts the lake, whose table decides whether rows are appended or replaced.
     fn mode_conflict(self, step: &Step, warehouse: &Warehouse) -> Option<Conflict> {
         let lake = self.pipeline.lake(&warehouse.from)?;
         let topics = self.pipeline.warehouse_topics(warehouse);
@@ -124,7 +125,8 @@ impl Graph<'_> {
         }
     }
 
-    /// Without `version_field`, offsets tell which of two rows is newer. They compare only within a partition.
+    /// Returns a conflict if the store could not tell which of two rows is newer. Without `version_field` it compares
+    /// their offsets, which works only within one partition.
     fn version_conflict(self, step: &Step, store: &Nosql) -> Option<Conflict> {
         if let [topic] = &store.from[..] {
             let has_positions = matches!(self.kind(topic), TopicKind::Snapshots | TopicKind::Changes);

@@ -49,7 +49,8 @@ impl Graph<'_> {
         Some(Conflict::new(step, "from", message, hint))
     }
 
-    /// Each window or query has its own progress in event time, and a partition can show only one.
+    /// Returns a conflict if several windows or queries write the topic. Each of them advances in event time at its own
+    /// pace, but the reader has only one watermark for a partition.
     pub(super) fn unordered_input(self, step: &Step, topic: &str) -> Option<Conflict> {
         let is_timed = |writer: &&Step| matches!(writer.kind, StepKind::Windows(_) | StepKind::Query(_));
         if self.producers(topic).iter().filter(is_timed).count() < 2 {

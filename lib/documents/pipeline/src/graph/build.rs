@@ -26,7 +26,8 @@ impl Output {
         Self { kind, storage: Storage::ByKey(key), has_marks: false }
     }
 
-    /// Follows rules that take the rows out of change records.
+    /// Returns the output after these cleaning rules. It changes only if they take the rows out of change records: the
+    /// result is events if the rules also read the operation, and edited rows otherwise.
     fn after_rules(self, rules: &[Rule]) -> Self {
         if self.kind != TopicKind::Changes || !row_change::unnests(rules) {
             self
@@ -81,6 +82,7 @@ impl Edges {
         self.nodes.entry(topic.to_owned()).or_insert_with(new_node)
     }
 
+    /// Makes a capture the producer of a topic, if no step writes the topic and the capture has its table.
     fn add_capture(&mut self, pipeline: &Pipeline, topic: &str) {
         let node = self.node(topic);
         if !node.writers.is_empty() {
@@ -95,7 +97,9 @@ impl Edges {
         }
     }
 
+    /// Adds the output of each step to its topic, in topological order. The steps that are never reached are blocked.
     fn visit_in_order(&mut self, pipeline: &Pipeline, steps: &[Step]) {
+        // For each step, the number of writers of its inputs that have not been visited yet.
         let mut waiting: BTreeMap<StepId, usize> = steps.iter().map(|step| (step.id, 0)).collect();
         for node in self.nodes.values() {
             for reader in &node.readers {
@@ -173,7 +177,8 @@ fn source_output(pipeline: &Pipeline, source: &Source) -> Output {
     let topic_key = topic_key(pipeline, &source.to);
     let has_key_cursor = source.may_have_key_cursor() && (topic_key.is_empty() || topic_key == source.cursor);
 
-    // A topic's `key` may only group rows. The messages of db-capture name the table's, if they are JSON.
+    // A topic's `key` need not identify a row: it may only choose the partition. So the table's own key is preferred,
+    // which db-capture names in its messages if they are JSON.
     let is_json = pipeline.topics.get(&source.to).is_none_or(|topic| topic.format == ValueFormat::Json);
     let names_key = source.engine == SourceEngine::Native && is_json;
     let by_key = Storage::ByKey(if names_key { Vec::new() } else { topic_key });

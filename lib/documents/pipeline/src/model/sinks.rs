@@ -311,7 +311,8 @@ impl Pipeline {
         }
     }
 
-    /// Returns those that copy-diff can compare with a sink's table: their topic has all current results.
+    /// Returns the topics of queries that copy-diff can compare with a sink's tables: those that have all current
+    /// results.
     pub fn compared_results<'a>(&'a self, sink: &'a Sink) -> Vec<&'a String> {
         let mut topics = match sink {
             Sink::Nosql(store) if store.from.len() == 1 => store.from.iter().collect(),
@@ -376,14 +377,12 @@ impl Pipeline {
         select: impl Fn(&'a Sink) -> Option<&'a T>,
     ) -> Result<&'a T, UnknownSink> {
         let candidates = || self.sinks.iter().filter_map(|sink| Some((sink.name(), select(sink)?)));
-        candidates().find(|(sink_name, _)| *sink_name == name).map(|(_, settings)| settings).ok_or_else(
-            || {
-                let available_names =
-                    candidates().map(|(sink_name, _)| sink_name).collect::<Vec<_>>().join(", ");
-                let available_names =
-                    if available_names.is_empty() { "none".to_owned() } else { available_names };
-                UnknownSink { kind, name: name.to_owned(), available_names }
-            },
-        )
+        if let Some((_, settings)) = candidates().find(|(sink_name, _)| *sink_name == name) {
+            return Ok(settings);
+        }
+
+        let available_names = candidates().map(|(sink_name, _)| sink_name).collect::<Vec<_>>().join(", ");
+        let available_names = if available_names.is_empty() { "none".to_owned() } else { available_names };
+        Err(UnknownSink { kind, name: name.to_owned(), available_names })
     }
 }

@@ -57,7 +57,7 @@ pub fn longest_interval(event: &str) -> Duration {
     Duration::from_hours(hours)
 }
 
-/// Takes the hours of a time, such as `2`, `1,13`, `8..17` or `0/6`.
+/// Returns the longest gap between the hours that `field` lists, such as `2`, `1,13`, `8..17` or `0/6`.
 fn longest_gap_in_hours(field: &str) -> u64 {
     let mut hours = Vec::new();
     for item in field.split(',') {
@@ -72,11 +72,14 @@ fn longest_gap_in_hours(field: &str) -> u64 {
     }
 
     hours.sort_unstable();
+    // The last gap ends at the first hour of the next day.
     hours.extend(hours.first().map(|first| first + 24));
     hours.array_windows().map(|[earlier, later]| later - earlier).max().unwrap_or(24)
 }
 
+/// Returns an upper bound of the days between two occurrences of a date such as `*-*-01`; 0 for every day.
 fn longest_gap_in_days(date: &str) -> u64 {
+    // The parts are in reverse order: day, month, year.
     match date.rsplit(['-', '~']).collect::<Vec<_>>()[..] {
         ["*", "*", ..] => 0,
         // A month may lack the day.

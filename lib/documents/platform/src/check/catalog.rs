@@ -9,7 +9,7 @@ use super::Validator;
 use crate::Addon;
 use crate::catalog::{Entry, Source};
 
-/// Leaves the brokers' node ports below that of HTTP.
+/// The most servers of an add-on. With more, the node ports of Kafka's brokers would reach that of HTTP.
 const MAX_REPLICAS: u64 = 50;
 
 impl Validator<'_> {
@@ -124,6 +124,7 @@ impl Validator<'_> {
         let hosts = self.platform.hosts.iter().flat_map(crate::Host::addresses);
         let taken: Vec<_> = hosts.chain(self.platform.all_vips()).collect();
 
+        // A missing or empty list is reported like one invalid range.
         for range in ranges.map_or(&[Value::Null][..], Vec::as_slice) {
             match range.as_str().and_then(|range| addresses_within(range, &taken)).as_deref() {
                 None => {

@@ -226,6 +226,7 @@ fn is_label_selector(text: &str) -> bool {
         }
     };
 
+    // A comma separates two requirements, except within a set such as `(a, b)`.
     let mut is_in_set = false;
     let is_separator = |c: char| {
         is_in_set = c == '(' || (is_in_set && c != ')');

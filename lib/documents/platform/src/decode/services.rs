@@ -86,7 +86,8 @@ pub(super) fn decode_registries(field: &Field) -> Option<Logins> {
     Some(registries)
 }
 
-/// A printed document has the path that follows from the role `monitor`.
+/// Validates the path of a CA file. It must be absolute, except for the path in the operator's directory that the role
+/// `monitor` implies, which a printed document contains.
 fn ca_path(field: &Field) -> Option<String> {
     if field.text()?.starts_with(monitor::OPERATOR_DIR) { rules::key_file(field) } else { rules::path(field) }
 }

@@ -119,7 +119,7 @@ fn nearest_term(host: &HostEntry, key: &str, pattern: &str) -> Option<(Resemblan
     let pattern = pattern.to_lowercase();
     let mut found = Vec::new();
     for other_key in BUILTIN_KEYS.into_iter().chain(host.labels.keys().map(String::as_str)) {
-        let is_same_key = yaml::closest(key, [other_key]).is_some() && !BUILTIN_KEYS.contains(&key);
+        let is_misspelt_key = yaml::closest(key, [other_key]).is_some() && !BUILTIN_KEYS.contains(&key);
         let identifies_hosts = ["name", "role", "ip", "ip6"].contains(&other_key) && pattern != "*";
         for value in key_values(host, other_key) {
             let resemblance =
@@ -129,7 +129,7 @@ fn nearest_term(host: &HostEntry, key: &str, pattern: &str) -> Option<(Resemblan
                 Some(resemblance) if other_key == key => {
                     found.push((resemblance, other_key.to_owned(), value));
                 }
-                Some(Resemblance::Equivalent) if is_same_key || identifies_hosts => {
+                Some(Resemblance::Equivalent) if is_misspelt_key || identifies_hosts => {
                     found.push((Resemblance::Equivalent, other_key.to_owned(), value));
                 }
                 _ => {}
@@ -140,6 +140,7 @@ fn nearest_term(host: &HostEntry, key: &str, pattern: &str) -> Option<(Resemblan
     found.into_iter().min()
 }
 
+/// Returns how closely a pattern resembles a host's value; `None` if not at all. Both are in lower case.
 fn compare(pattern: &str, value: &str) -> Option<Resemblance> {
     let has_domain = pattern.strip_prefix(value).is_some_and(|rest| rest.starts_with('.'));
     if wildcard::matches(pattern, value) || has_domain {
@@ -150,6 +151,7 @@ fn compare(pattern: &str, value: &str) -> Option<Resemblance> {
     let letters = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
     let number = |text: &str| text.replace(|c: char| !c.is_ascii_digit(), "").parse::<u64>().ok();
     let is_close = yaml::closest(text, [value, &letters(value)]).is_some();
+    // A slip in the letters, with the same number. Another number would be another host of the series.
     if is_close && value.len() > 3 && letters(text) != letters(value) && number(text) == number(value) {
         return Some(Resemblance::Misspelt);
     }
