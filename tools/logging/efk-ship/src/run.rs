@@ -136,7 +136,10 @@ impl Shipper {
         if let Some(rejects) = &mut self.rejects {
             rejects.sync()?;
         }
-        self.fatal_error.take().map_or(has_more.map(drop), Err)
+        if let Some(error) = self.fatal_error.take() {
+            return Err(error);
+        }
+        has_more.map(drop)
     }
 
     #[inline]

@@ -18,6 +18,9 @@ const BATCH_BYTES: u64 = 32 << 20;
 const BATCH_AGE: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// Whether the spool treats the input as a source that has no end.
+const IS_ENDLESS: bool = true;
+
 const SPOOL_OPTIONS: [&str; 2] = ["--spool", "--max-spool-bytes"];
 const DISK_FULL_MESSAGE: &str = "the disk of --spool is full: sending events without saving them";
 const SPOOL_CONTEXT: &str = "keeping events in the spool";
@@ -35,6 +38,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         lock => lock.context("locked: locking the spool")?,
     };
 
+    // The state holds only its version, so there is nothing to load. This call puts a damaged state file aside.
     batch_options::load_or_reset(Some(path), 1, || Ok(Some(())))?;
     let state = json!({"version": 1});
     let settings = SpoolSettings {
@@ -52,7 +56,7 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         Spool::open(path, &lock, state.clone(), settings, Arc::clone(&stop)).context(SPOOL_CONTEXT)?;
     let context = format!("reading {}", args.events);
 
-    // The free space shows neither a quota nor a limit on the size of files.
+    // A first write tests the disk, because its free space shows neither a quota nor a limit on the size of files.
     if matches!(spool.seal(&state), Err(batch_spool::Error::File(error)) if error.is_disk_full()) {
         return send_without_spool(args, spool, &state, lines, &stop);
     }
@@ -90,8 +94,12 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         spool.mark(&state).context(SPOOL_CONTEXT)?;
     }
 
-    let delivery_result = batch_options::finish(spool, &state, &stop, true);
-    if stop.is_requested() { delivery_result } else { has_more.and(delivery_result) }.map(|()| Answer::Yes)
+    let delivery_result = batch_options::finish(spool, &state, &stop, IS_ENDLESS);
+    // A signal interrupts the read, which is no error.
+    if !stop.is_requested() {
+        has_more?;
+    }
+    delivery_result.map(|()| Answer::Yes)
 }
 
 /// Delivers the pending batches, and then sends the rest of the input directly.
@@ -103,7 +111,7 @@ fn send_without_spool(
     stop: &Arc<StopSignal>,
 ) -> cli::Result {
     cli::warn(DISK_FULL_MESSAGE);
-    let spool_result = batch_options::finish(spool, state, stop, true);
+    let spool_result = batch_options::finish(spool, state, stop, IS_ENDLESS);
     let answer = run::ship(args, lines, stop)?;
     spool_result.map(|()| answer)
 }

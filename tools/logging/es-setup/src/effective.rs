@@ -186,6 +186,8 @@ impl Inspection<'_> {
                         is_foreign
                             && document.stream_for(data_stream).is_some_and(|(winner, _)| winner == name)
                     });
+                // A claim that takes a whole name of the stream, or one of its data streams, is a failure. One that
+                // would only take some future data streams is a warning.
                 let overridden_name =
                     stream.names.iter().chain(existing_streams).find(|name| claim.covers(name));
 

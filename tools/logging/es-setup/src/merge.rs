@@ -21,6 +21,7 @@ pub(crate) type Fields = BTreeMap<String, Value>;
 /// Returns `live` with the managed fields of `desired`.
 pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
     let mut merged_object = live.clone();
+    // The kind of the object follows from a key that only this kind has.
     if desired["policy"].get("phases").is_some() {
         merge_ilm_policy(&mut merged_object["policy"], &desired["policy"]);
     } else if desired["policy"].get("states").is_some() {
@@ -63,6 +64,7 @@ pub(crate) fn is_same(live: &Value, desired: &Value) -> bool {
 /// The `name` of the document that wrote an object.
 pub(crate) fn owner(object: &Value) -> Option<&str> {
     let object = object.get("policy").unwrap_or(object);
+    // An ISM policy has no `_meta`. Its description ends with `(document NAME)`.
     let from_description = || object["description"].as_str()?.strip_suffix(')')?.rsplit_once("(document ");
     object.pointer(OWNER_POINTER).and_then(Value::as_str).or_else(|| Some(from_description()?.1))
 }

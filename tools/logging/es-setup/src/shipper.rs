@@ -79,6 +79,7 @@ pub(crate) fn plan(
     };
 
     let owner = document.name.as_deref().unwrap_or("logs");
+    // A user that does not exist yet will belong to this document. One without the metadata belongs to others.
     let live_owner =
         live.as_ref().map_or(Some(owner), |user| user.metadata["bareplane"]["document"].as_str());
     if is_rejected && live_owner != Some(owner) {

@@ -240,6 +240,7 @@ impl ObjectServer for Store<'_> {
         loop {
             let mut rejected_changes: Vec<(&DesiredObject, Error)> = Vec::new();
             for &change in &pending_changes {
+                // If the server has rejected a change of a stream's template, nothing else of it is removed.
                 let is_same_streams_template = |(rejected_change, _): &(&DesiredObject, Error)| {
                     rejected_change.name.starts_with(INDEX_TEMPLATE_PATH)
                         && stream_of(&rejected_change.name) == stream_of(&change.name)
@@ -259,6 +260,7 @@ impl ObjectServer for Store<'_> {
                 }
             }
 
+            // The loop ends when all changes are applied, or when a round has applied none.
             if rejected_changes.is_empty() || rejected_changes.len() == pending_changes.len() {
                 let refuse = |(change, error): (&DesiredObject, Error)| {
                     let refused_change =

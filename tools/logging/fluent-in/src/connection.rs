@@ -95,7 +95,7 @@ impl SharedState {
 pub(crate) struct Connection<'a> {
     shared: &'a SharedState,
     transport: Transport,
-    /// Received bytes. Those from `start` to `end` are not decoded yet.
+    /// Received bytes. Those from `unread_start` to `unread_end` are not decoded yet.
     buffer: Vec<u8>,
     unread_start: usize,
     unread_end: usize,
@@ -141,9 +141,15 @@ impl<'a> Connection<'a> {
             return Ok(());
         }
         loop {
-            let needs_input = self.decode_buffered();
+            let decode_result = self.decode_buffered();
             // Valid messages before an invalid one are delivered before the error is returned.
-            if !self.deliver()? || needs_input? && !self.fill_buffer()? {
+            let is_sink_open = self.deliver()?;
+            if !is_sink_open {
+                return Ok(());
+            }
+
+            let needs_input = decode_result?;
+            if needs_input && !self.fill_buffer()? {
                 return Ok(());
             }
         }

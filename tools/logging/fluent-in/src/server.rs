@@ -66,6 +66,7 @@ impl Server {
 
     /// Accepts connections until a shutdown signal arrives.
     pub(crate) fn run(&self, batches: &SyncSender<EventBatch>) {
+        // Without a UDP socket, the TCP socket is polled twice, which does no harm.
         let udp = self.udp.as_ref().map_or(self.tcp.as_fd(), AsFd::as_fd);
         while !self.stop.is_requested() {
             let fds = [self.stop.as_fd(), self.tcp.as_fd(), udp];

@@ -198,12 +198,12 @@ fn renders_only_documented_fluent_bit_options() {
         let tree = yaml::parse(&config_text).unwrap();
         let assert_documented = |name: &str, node: &Node| {
             let (_, documented_options) =
-                FLUENT_BIT_OPTIONS.iter().find(|documented_options| documented_options.0 == name).unwrap();
+                FLUENT_BIT_OPTIONS.iter().find(|(section, _)| *section == name).unwrap();
             for (option, _) in entries(node) {
                 assert!(
                     documented_options
                         .split_whitespace()
-                        .any(|documented_options| documented_options == option),
+                        .any(|documented| documented == option),
                     "{name}: {option}"
                 );
             }

@@ -151,8 +151,10 @@ impl Setup {
             warn_of_withheld_login(platform, options, &urls[0]);
         }
 
-        let ca_file =
-            options.ca_file.clone().or_else(|| is_own_server.then(|| document_ca_file(platform))?);
+        let ca_file = match &options.ca_file {
+            None if is_own_server => document_ca_file(platform),
+            given => given.clone(),
+        };
         let ca = ca_file.as_deref().map(read_ca).transpose()?;
         let (secret, is_token) =
             if is_own_server { resolve_secret(platform, options) } else { (options.secret.clone(), false) };
@@ -224,7 +226,8 @@ fn warn_of_withheld_login(platform: &Platform, options: &Options, url: &str) {
     }
 }
 
-/// The file may be only on the operator's machine, while a CI job renders the manifests.
+/// Returns the document's CA file for the shippers. A missing file is only a warning, because a CI job may render the
+/// manifests while the file is only on the operator's machine.
 fn document_ca_file(platform: &Platform) -> Option<PathBuf> {
     let path = PathBuf::from(platform.shipper_ca_file()?);
     if path.exists() {
@@ -311,6 +314,7 @@ fn server_urls(platform: &Platform, options: &Options) -> cli::Result<Vec<String
 fn parse_index(text: &str) -> Result<String, String> {
     let mut name = String::new();
     let mut rest = text;
+    // Each `{FIELD}` is checked and replaced with `x`, so that the whole can be checked as a name.
     while let Some((before, (field, after))) =
         rest.split_once('{').and_then(|(a, b)| Some((a, b.split_once('}')?)))
     {

@@ -201,6 +201,7 @@ impl<'a> Event<'a> {
                 continue;
             }
 
+            // A field that occurs several times is written once, as a list, at its first position.
             let mut occurrences = indexed_fields().filter(|(_, (field_name, _))| *field_name == name);
             if occurrences.next().is_some_and(|(first, _)| first != position) {
                 continue;

@@ -19,6 +19,8 @@ use crate::position::Cursor;
 pub(crate) const READ_CONTEXT: &str = "reading the journal";
 /// Maximum number of distinct journalctl warnings that are collected.
 const MAX_WARNINGS: usize = 100;
+/// The syslog severity of a notice. Worse severities have lower numbers.
+const NOTICE_SEVERITY: u8 = 5;
 
 /// Parts of the messages that journalctl logs when it skips a damaged entry or field.
 const DAMAGE_MESSAGES: [&str; 2] = ["skipping over it", "Attempt to move to object"];
@@ -52,6 +54,7 @@ pub(crate) fn directory(args: &Args) -> Option<PathBuf> {
             .filter_map(|machine| machine.path().join("system.journal").metadata().ok()?.modified().ok())
             .max()
     };
+    // In a container, the node's directories may be below another root, such as /host.
     let root = if given.ends_with("var/log/journal") { given.ancestors().nth(3) } else { None };
     let volatile = root.map(|root| root.join("run/log/journal"));
     volatile.filter(|volatile| last_write(volatile) > last_write(given)).or_else(|| Some(given.clone()))
@@ -181,7 +184,9 @@ impl Diagnostics {
         // message.
         let (priority, text) =
             line.strip_prefix('<').and_then(|line| line.split_once('>')).unwrap_or(("", line));
-        let is_serious = priority.parse::<u8>().is_ok_and(|priority| priority % 8 <= 5) || text == line;
+        let has_no_prefix = text == line;
+        let is_serious =
+            priority.parse::<u8>().is_ok_and(|priority| priority % 8 <= NOTICE_SEVERITY) || has_no_prefix;
         self.is_damaged |= DAMAGE_MESSAGES.iter().any(|message| text.contains(message));
 
         if is_serious && !text.is_empty() && !text.starts_with("Use SYSTEMD_LOG_LEVEL") {

@@ -159,6 +159,7 @@ impl<'a> Tailer<'a> {
         self.sink.flush(&state)
     }
 
+    /// Polls the journal, unless its files are unchanged since a recent poll. Returns whether all entries are read.
     fn poll_if_changed(&mut self) -> cli::Result<bool> {
         let times = journal::modification_times(self.args);
         let is_current =
@@ -179,6 +180,7 @@ impl<'a> Tailer<'a> {
             saved_position.cursor.as_ref().map_or(Start::Oldest(saved_position.since_us), Start::At);
         let mut damaged_cursor;
         let mut is_empty = true;
+        // journalctl is started again after each damaged entry at which it has failed.
         let has_read_all = loop {
             let mut journal = match Journal::open(self.args, &start, &self.stop) {
                 Ok(journal) => journal,
@@ -374,7 +376,7 @@ impl<'a> Tailer<'a> {
         }
     }
 
-    /// Logs a warning about possibly missing entries, once for each distinct message.
+    /// Logs a warning about possibly missing entries and counts it as a gap, once for each distinct message.
     fn warn_once(&mut self, message: String, hint: Option<&str>) {
         if self.logged_warnings.contains(&message) {
             return;

@@ -142,8 +142,8 @@ fn layout_panels(panels: &[Panel]) -> Vec<Value> {
     let placed_panels = panels.iter().enumerate().map(|(n, panel)| {
         if x + panel.width > GRID_COLUMNS {
             x = 0;
-y += row_height;
-row_height = 0;
+            y += row_height;
+            row_height = 0;
         }
 
         let height = panel_height(panel);

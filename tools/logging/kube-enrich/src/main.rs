@@ -119,7 +119,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         while !stop.sleep(SAVE_INTERVAL) {
             let mut pods = watch::lock(&cache);
             match pods.save() {
-                // Until the disk has room, only this process knows the pods that end.
+                // Status 3 is a temporary failure, such as a full disk. The run goes on, because until then only this
+                // process knows the pods that end.
                 Err(error) if error.status() == 3 => pods.warn_once("state", error.to_string()),
                 result => result?,
             }
@@ -210,7 +211,11 @@ impl Enricher<'_> {
             return Ok(());
         }
 
-        *(if cached.is_some() { &mut self.counts.known } else { &mut self.counts.unknown }) += 1;
+        if cached.is_some() {
+            self.counts.known += 1;
+        } else {
+            self.counts.unknown += 1;
+        }
         line::write_enriched(line.bytes, &pod, cached.map_or("", |cached| &cached.fields), &mut self.rows);
         Ok(())
     }

@@ -20,7 +20,8 @@ const RETRY_INTERVAL_SECS: u64 = 5;
 const CACHE_TTL_SECS: u64 = 60;
 /// Time for which every deleted pod stays in the cache.
 const DELETED_POD_RETENTION_SECS: u64 = 600;
-/// The latest of the others stay for a week, since their lines may wait in a spool during an outage.
+/// Number of pods that were deleted longer ago, and still stay for a week. Their lines may wait in a spool during an
+/// outage. The most recently seen ones are kept.
 const MAX_OLD_PODS: usize = 2000;
 const OLD_POD_RETENTION_SECS: u64 = 7 * 86_400;
 
@@ -124,9 +125,9 @@ impl PodCache {
             || age >= RETRY_INTERVAL_SECS || !self.cached.has_failed && !self.cached.missing.contains(key);
 
         // The server knows a pod before it logs, so one request answers for all events that were read before it.
-        if age >= CACHE_TTL_SECS && !self.is_watched
-            || !is_known(self) && !self.is_listed_for_input && is_worth_asking()
-        {
+        let may_find_pod = || !is_known(self) && !self.is_listed_for_input && is_worth_asking();
+        let is_stale = age >= CACHE_TTL_SECS && !self.is_watched;
+        if is_stale || may_find_pod() {
             self.refresh(client);
         }
         if !is_known(self) && !self.cached.missing.contains(key) {
@@ -208,7 +209,8 @@ impl PodCache {
         self.uids_by_name = pods.into_iter().map(|(uid, entry)| (entry.name.clone(), uid.clone())).collect();
     }
 
-    /// Saves the state if it has changed. Under a watch, it also shows other runs in time that it is current.
+    /// Saves the state if it has changed. Under a watch, it also renews the state's time well before the state would
+    /// count as stale, so that other runs need not list the pods.
     pub(crate) fn save(&mut self) -> Result<()> {
         if self.is_watched && unix_time() >= self.cached.refreshed_at + CACHE_TTL_SECS / 2 {
             self.cached.refreshed_at = unix_time();

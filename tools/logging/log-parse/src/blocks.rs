@@ -22,7 +22,7 @@ pub(crate) struct BlockReader<R> {
     input: R,
     input_name: String,
     buffer: Vec<u8>,
-    /// The bytes of `buffer` from `start` to `end` are read, but not returned yet.
+    /// The bytes of `buffer` from `unread_start` to `unread_end` are read, but not returned yet.
     unread_start: usize,
     unread_end: usize,
     /// Bytes that remain of the block that the last record declared; `None` if the input has no records.
@@ -40,7 +40,8 @@ impl BlockReader<InputReader<InterruptibleReader<File>>> {
             && !self.input.is_ready()
     }
 
-    /// Waits for input. Returns true if none comes within `timeout`, and no `log-lines` record will say so.
+    /// Waits for plain input, and returns true if none comes within `timeout`. Returns false at once for input with
+    /// records, since log-tail reports a quiet log with a record of its own.
     pub(crate) fn stays_quiet(&self, timeout: Duration) -> bool {
         self.remaining_block_bytes.is_none() && !self.input.is_ready_within(timeout)
     }
@@ -50,23 +51,16 @@ impl<R: Read> BlockReader<R> {
     /// Creates a reader. `path` is used as the log's path if the input has no records.
     pub(crate) fn new(input: R, input_name: String, path: String) -> Self {
         let header = LogLines { path, ..LogLines::default() };
-        let buffer = Vec::new();
-        let start = 0;
-        let end = 0;
-        let remaining = None;
-        let has_started = false;
-        let returned_bytes = 0;
-
         Self {
             input,
             input_name,
-            buffer,
-            unread_start: start,
-            unread_end: end,
-            remaining_block_bytes: remaining,
-            has_started,
+            buffer: Vec::new(),
+            unread_start: 0,
+            unread_end: 0,
+            remaining_block_bytes: None,
+            has_started: false,
             header,
-            returned_bytes,
+            returned_bytes: 0,
         }
     }
 
@@ -74,6 +68,7 @@ impl<R: Read> BlockReader<R> {
     pub(crate) fn next_block(&mut self) -> cli::Result<Option<(&LogLines, &[u8])>> {
         self.header.offset += std::mem::take(&mut self.returned_bytes);
         if !self.has_started {
+            // The first bytes show whether the input has records.
             self.has_started = true;
             while self.unread_end - self.unread_start < RECORD_PREFIX.len() && self.fill_buffer()? {}
             self.remaining_block_bytes =

@@ -1,7 +1,7 @@
 //! A log: its active file, and the files that it was rotated into.
 //!
 //! The files are read in order, oldest first. They are identified by their content, so reading resumes at the
-//! same position after a file is renamed, copied or compressed.
+//! same position after a file is renamed, copied or compressed. A [`Segment`] holds what is known about one file.
 
 mod adopt;
 mod search;
@@ -57,7 +57,7 @@ pub(crate) struct Log {
     /// The error of the last read, which does not stop the other logs.
     #[serde(skip)]
     pub(crate) read_error: Option<io::Error>,
-    /// The bytes that were read since the window of the spool was last open.
+    /// The bytes that were read since the spool last had room for more without delaying other logs: its window.
     #[serde(skip)]
     pub(crate) bytes_past_window: u64,
 }
@@ -87,7 +87,7 @@ pub(crate) struct Losses {
     pub(crate) truncations: u64,
     /// Number of files that disappeared while log-tail was not running, with any lines that came after the last run.
     pub(crate) vanished_files: u64,
-    /// Number of files that were taken for the last run's by their content alone.
+    /// Number of files that have another inode than in the last run, but start with the same content.
     pub(crate) replaced_files: u64,
     /// Number of files that were found to be deleted or complete, which the state must record.
     pub(crate) changed_files: u64,
@@ -146,6 +146,7 @@ impl Log {
 
         let indices: HashMap<Inode, usize> = self.identities().zip(0..).collect();
         let index_of = |file: &ListedFile| indices.get(&file.inode.identity()).copied();
+        // First, the files that a segment already tracks only get their new names.
         let mut unmatched_files = Vec::new();
         let mut was_closed = false;
         for file in files {
@@ -168,13 +169,15 @@ impl Log {
             }
         }
 
-        // An unread segment matches many files, so handle its own file first.
+        // A segment of which nothing was read has no content to compare, so many files would match it. The files
+        // that such segments already have are therefore adopted first.
         unmatched_files
             .sort_by_key(|file| !index_of(file).is_some_and(|i| self.segments[i].is_unread_in(&file.inode)));
         let id_seeds: Vec<_> =
             unmatched_files.iter().map(|file| self.id_seed(file, index_of(file), options)).collect();
         let mut scan = FileScan::new(self, options);
         let listed_identities: HashSet<_> = files.iter().map(|file| file.inode.identity()).collect();
+        // Second, the files that came and went between two scans are adopted: only the scanner's handle is left.
         for OpenedFile { age, file, identity } in opened {
             if !listed_identities.contains(&identity) && !indices.contains_key(&identity) {
                 let found = FoundFile {
@@ -187,6 +190,7 @@ impl Log {
             }
         }
 
+        // Third, the other listed files are adopted: each continues a segment, or starts a new one.
         let paths: HashSet<_> = files.iter().map(|file| file.path.as_path()).collect();
         for (listed, id_seed) in unmatched_files.into_iter().zip(id_seeds) {
             // Skip a compressed file while its original exists, because compression has not finished.
@@ -239,7 +243,7 @@ impl Log {
         container::is_container_log(&self.path) && current.is_some_and(Segment::update_completeness)
     }
 
-    /// Whether scans must go on without an event, because a file is missing or about to be given up.
+    /// Whether scans must go on without an event from inotify, because a file is missing or about to be given up.
     pub(crate) fn needs_scans(&self) -> bool {
         let is_pending =
             |segment: &Segment| segment.name.is_none() && !(segment.is_finished() && segment.is_gone);
@@ -300,14 +304,16 @@ impl Log {
                 segment.file.is_none() && (options.is_last || segment.is_idle_for(DELETED_IDLE_TIMEOUT));
             if is_deleted && is_given_up {
                 self.losses.bytes += segment.discard_unread();
-                // A truncation is reported as such.
-                self.losses.vanished_files += u64::from(
-                    std::mem::take(&mut segment.is_awaited) && !segment.is_detached() && !segment.is_complete,
-                );
+                // A detached segment has been counted as a truncation, and a complete one has no further lines.
+                let was_awaited = std::mem::take(&mut segment.is_awaited);
+                if was_awaited && !segment.is_detached() && !segment.is_complete {
+                    self.losses.vanished_files += 1;
+                }
             }
 
             if is_deleted && (is_given_up || segment.file.is_some()) {
-                self.losses.changed_files += u64::from(!std::mem::replace(&mut segment.is_gone, true));
+                self.losses.changed_files += u64::from(!segment.is_gone);
+                segment.is_gone = true;
             }
         }
 
@@ -378,6 +384,7 @@ impl Log {
             let segment = &mut self.segments[index];
             let is_quiet =
                 segment.is_idle_for(DELETED_IDLE_TIMEOUT) || segment.is_unchanged_for(DELETED_IDLE_TIMEOUT);
+            // An unterminated last line is final once the file is quiet, and is either rotated or deleted.
             let is_complete = flush_partial || (has_newer_data || segment.name.is_none()) && is_quiet;
             let outcome =
                 segment.read_lines(buffer, is_complete).map_err(|error| self.read_error = Some(error));

@@ -45,12 +45,14 @@ pub(crate) fn possible_logs(name: &str) -> Vec<(String, Age)> {
     };
     let mut logs = Vec::new();
 
+    // Every part `start..end` of the name that could be a number or a date, the stamp, is tried.
     for start in (0..bytes.len()).filter(|start| is_stamp_byte(&bytes[*start]) && !splits_number(*start)) {
         let longest = start + bytes[start..].iter().take(40).take_while(|byte| is_stamp_byte(byte)).count();
         for end in (start + 2..=longest).filter(|end| !splits_number(*end)) {
             let stamp = &name[start..end];
             let suffix = &name[end..];
             let digits = stamp.bytes().filter(u8::is_ascii_digit).count();
+            // A rotation's number ends the name, or precedes its only extension. Eight digits are a date.
             let is_last = suffix.is_empty() || suffix.rfind('.') == Some(0);
             let age = match stamp.strip_prefix('.').map(str::parse) {
                 Some(Ok(number)) if is_last && digits < 8 => Age::Numbered(Reverse(number)),

@@ -59,6 +59,7 @@ enum Backlog {
     None,
     /// Lines that wait for room in the spool.
     Deferred,
+    /// Lines that the next pass can read at once.
     Ready,
 }
 
@@ -159,9 +160,11 @@ impl<'a> Tailer<'a> {
             .start(self.args.selection.clone(), known_inodes, &self.stop)
             .context("watching folders")?;
 
+        // `None` forces a scan.
         let mut scanned_at = Some(Instant::now());
         let mut metrics_written_at = Instant::now();
         let mut buffer = Vec::new();
+        // With `--until end`: whether the logs were read to their end once, so that this is the final round.
         let mut is_last = false;
         let mut events = ReadFlags::empty();
 
@@ -177,11 +180,13 @@ impl<'a> Tailer<'a> {
             let backlog = if self.sink.has_capacity() {
                 self.read_logs(&mut buffer, flush_partial)?
             } else {
-                self.measure_logs().map(|()| Backlog::Deferred)?
+                self.measure_logs()?;
+                Backlog::Deferred
             };
             let has_more = backlog == Backlog::Ready;
 
-            // Checking a closed file opens it, which is the next event. The scans check those.
+            // A container may have ended. If quiet files are kept closed, the scans check that instead: the check
+            // would open such a file, and so cause the next event.
             if events.intersects(ReadFlags::OPEN | ReadFlags::CLOSE_WRITE) && !self.closes_quiet_files {
                 events = ReadFlags::empty();
                 self.note_ended_containers();
@@ -226,6 +231,7 @@ impl<'a> Tailer<'a> {
     /// Waits until the next pass is worthwhile, and returns the kinds of events since the last one.
     fn wait(&mut self, backlog: Backlog) -> ReadFlags {
         let until_due = self.sink.spool().and_then(Spool::time_until_due);
+        // It first sleeps for `pause`, and then waits up to `timeout` for an event.
         let (pause, timeout) = if backlog == Backlog::Deferred && self.sink.has_capacity() {
             (COALESCE_DELAY, Duration::ZERO)
         } else {
@@ -241,7 +247,8 @@ impl<'a> Tailer<'a> {
         self.watcher.wait(&self.stop, timeout)
     }
 
-    /// Writes the new lines of each log to the sink.
+    /// Writes the new lines of each log to the sink, within the window that [`Self::window`] returns. While the window
+    /// is closed (0), only the logs that [`fairness::may_pass_window`] admits are read.
     fn read_logs(&mut self, buffer: &mut Vec<u8>, flush_partial: bool) -> cli::Result<Backlog> {
         let mut backlog = Backlog::None;
         let log_count = self.state.logs.len();
@@ -276,7 +283,9 @@ impl<'a> Tailer<'a> {
                 self.sink.checkpoint(&self.state)?;
             }
 
-            let was_open = std::mem::replace(&mut window, self.window()) > 0;
+            // If this log has used up the room, the next pass starts with the log after it.
+            let was_open = window > 0;
+            window = self.window();
             if is_full || was_open && window == 0 {
                 self.next_log = index + 1;
             }
@@ -286,7 +295,7 @@ impl<'a> Tailer<'a> {
         }
 
         self.sink.checkpoint(&self.state)?;
-        // Only a delivery opens the window again.
+        // Only a delivery opens the window again, so the open batch is sealed if the spool has nothing to deliver.
         if window == 0 && self.sink.spool().is_some_and(Spool::is_idle) {
             self.sink.save(&self.state)?;
         }
@@ -304,6 +313,7 @@ impl<'a> Tailer<'a> {
         }
     }
 
+    /// Gives one log its turn, and writes its `quiet` record if that is due. Returns true if it may have more lines.
     fn read_log(
         &mut self,
         index: usize,

@@ -48,7 +48,8 @@ pub(crate) struct Segment {
     /// Whether it is the log of a container that has ended, so that its deletion hides no lines.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_complete: bool,
-    /// Whether it was the log's newest file when the last run ended, and has not been found since.
+    /// Whether it was the log's newest file when the last run ended or when it was closed for being quiet, and has not
+    /// been found since.
     #[serde(skip)]
     pub(crate) is_awaited: bool,
     /// Whether the nearby directories were searched for it since it was last seen.
@@ -308,15 +309,15 @@ impl Segment {
         buffer: &mut Vec<u8>,
         flush_partial: bool,
     ) -> io::Result<ReadOutcome> {
-        let Some(file) =
-            self.file.as_ref().filter(|_| self.bytes != self.position.offset || self.is_rewritten)
-        else {
-            return Ok(ReadOutcome::Pending);
-        };
+        let Some(file) = &self.file else { return Ok(ReadOutcome::Pending) };
         if self.bytes < self.position.offset || self.is_rewritten {
             return Ok(ReadOutcome::Truncated);
         }
+        if self.bytes == self.position.offset {
+            return Ok(ReadOutcome::Pending);
+        }
 
+        // The last bytes before the position are read again, to verify that the file still has them.
         let overlap = self.position.overlap();
         let offset = self.position.offset;
         let unread_length = usize::try_from(self.unread_bytes()).unwrap_or(usize::MAX);
@@ -325,7 +326,8 @@ impl Segment {
             if self.bytes >= encoding::HEAD_BYTES as u64 { Some((encoding, mark_length)) } else { None };
 
         let unit = encoding::unit_bytes(encoding);
-        // Earlier releases stopped in the middle of a UTF-16 newline.
+        // The bytes to skip first: the byte order mark, or the second half of a UTF-16 newline, in the middle of which
+        // earlier releases stopped.
         let prefix_length =
             if offset == 0 { mark_length } else { usize::from(!offset.is_multiple_of(unit as u64)) };
         let mut read_size = READ_BYTES;
@@ -340,6 +342,8 @@ impl Segment {
             let leading_zeros = new_bytes.iter().take_while(|byte| **byte == 0).count() / unit * unit;
             // Zeros at the very end may be space that is about to be written.
             let is_hole = leading_zeros > 0 && (flush_partial || leading_zeros < unread_length);
+            // The position advances by `bytes`, of which the first `skipped_bytes` are not passed on. A length of 0
+            // means that the new bytes have no complete line.
             let (skipped_bytes, bytes) = match encoding::lines_length(encoding, new_bytes) {
                 _ if (1..=new_bytes.len()).contains(&prefix_length) => (prefix_length, prefix_length),
                 _ if is_hole => (leading_zeros, leading_zeros),

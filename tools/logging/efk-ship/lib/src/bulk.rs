@@ -108,6 +108,7 @@ impl Bulk {
         self.body = body.into();
     }
 
+    /// Returns the part of `body`, which comes from [`Bulk::take_body`], with the documents at these indices.
     pub(crate) fn request_body(&self, body: &Bytes, indices: &[usize]) -> Bytes {
         if indices.len() == self.documents.len() {
             return body.clone();

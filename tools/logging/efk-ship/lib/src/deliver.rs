@@ -25,7 +25,8 @@ const MAX_SERVER_ERROR_RETRIES: u32 = 4;
 const RETRIES_BEFORE_WARNING: u32 = 4;
 /// If this many single-document requests get status 400 and none succeeds, the documents are not the cause.
 const MAX_SINGLE_REJECTIONS: u32 = 8;
-/// The time for which status 401 is retried after an outage. A server that starts gives it until it has loaded its users.
+/// The time for which status 401 is retried after an outage. A server that is starting returns 401
+/// until it has loaded its users.
 const STARTUP_AUTH_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// An error that stops the delivery of a bulk request.
@@ -155,6 +156,7 @@ impl Index {
         let mut report = DeliveryReport::default();
         let retry = Retry::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1).timeout(self.retry_timeout);
         let mut backoff = Backoff { retry, on_stall };
+        // A stack of the requests still to send, each as the indices of its documents.
         let mut pending_requests = vec![(0..bulk.documents().len()).collect::<Vec<_>>()];
         let mut unavailable_at: Option<Instant> = None;
         while let Some(indices) = pending_requests.pop().filter(|indices| !indices.is_empty()) {
@@ -281,6 +283,7 @@ fn record_outcomes(
             }
             // One missing index of many must not hold up the documents of the others.
             Outcome::NoIndex(reason) if is_routed => report.rejected.push(Rejection { index, reason }),
+            // With `invalid_index_name_exception`, no retry can create the index.
             Outcome::NoIndex(reason) if reason.starts_with("invalid_") => {
                 return Err(Error::RejectsAll(reason));
             }

@@ -76,12 +76,15 @@ impl ErrorCause {
     fn is_of_cluster(&self) -> bool {
         let kind = self.kind.as_deref().unwrap_or_default();
         let reason = self.reason.as_deref().unwrap_or_default();
-        // A parsing error quotes the document, which may say anything.
-        !kind.contains("pars")
-            && (CLUSTER_ERROR_TYPES.contains(&kind)
-                || kind.starts_with("illegal_")
-                    && CLUSTER_ERROR_REASONS.iter().any(|part| reason.contains(part))
-                || self.caused_by.as_ref().is_some_and(|cause| cause.is_of_cluster()))
+        // A parsing error quotes the document, which may contain any of the reasons.
+        if kind.contains("pars") {
+            return false;
+        }
+
+        let has_cluster_reason = || CLUSTER_ERROR_REASONS.iter().any(|part| reason.contains(part));
+        CLUSTER_ERROR_TYPES.contains(&kind)
+            || (kind.starts_with("illegal_") && has_cluster_reason())
+            || self.caused_by.as_ref().is_some_and(|cause| cause.is_of_cluster())
     }
 
     /// Formats the type, the reason and the nested causes, innermost last.
@@ -112,6 +115,7 @@ pub fn parse_outcomes(body: &[u8]) -> serde_json::Result<Vec<Outcome>> {
 fn count_if_all_created(body: &[u8]) -> Option<usize> {
     const CREATED_ITEM: &[u8] = b"{\"create\":{\"status\":201}},";
     let items = body.strip_circumfix(b"{\"items\":[", b"]}")?;
+    // The last item has no comma.
     let (leading_items, last_item) =
         items.split_at_checked(items.len().checked_sub(CREATED_ITEM.len() - 1)?)?;
     let all_created = CREATED_ITEM.starts_with(last_item)

@@ -116,6 +116,7 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
     let is_delimiter =
         |byte: &u8| matches!(byte, b' ' | b'\t' | b'[' | b']' | b'{' | b'}' | b'<' | b'>' | b'|');
     let mut end = 0;
+    // The number of brackets that are open.
     let mut depth = 0_u32;
     let mut numbers = 0;
     let mut is_header = has_time;
@@ -133,6 +134,7 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
         let word = header.get(start..end)?;
         let after = &header.as_bytes()[end..];
         let first = bytes[start];
+        // Numbers and short runs of punctuation are skipped.
         if first.is_ascii_digit() || !first.is_ascii_alphabetic() && word.len() <= 3 {
             numbers += usize::from(first.is_ascii_digit());
             // A time of day shows that this is a header, even without a date.
@@ -151,6 +153,8 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
                 && words.next().is_some_and(is_capitals)
                 && words.next().is_some_and(|word| word.starts_with('['))
         };
+        // A single letter is a level only before ` |`, after exactly two numbers (Android's process and thread), or in
+        // that old format.
         if word.len() == 1
             && has_time
             && (after.starts_with(b" |") || numbers == 2 && depth == 0 || is_before_name())
@@ -162,6 +166,7 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
             return php_level(header[end..].trim_start());
         }
 
+        // The word is set off by `[…]` or `<…>`, or by a column separator after it.
         let is_set_off = before.last() == Some(&b'[') && after.trim_ascii_start().starts_with(b"]")
             || has_time && before.last() == Some(&b'<') && after.starts_with(b">")
             || is_header && [&b"\t"[..], b"  ", b"|", b" |", b" - "].iter().any(|gap| after.starts_with(gap));
@@ -191,6 +196,7 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
             let label = header[end..].trim_start().split_once(':').map_or("", |(label, _)| label);
             has_time && (word == "root" || is_capitals(label) && Level::from_word(label).is_some())
         };
+        // Any other word outside brackets starts the message, so no level follows.
         if depth == 0 && !is_name && !is_logger() && !word.contains('=') {
             break;
         }

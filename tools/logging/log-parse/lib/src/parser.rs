@@ -25,6 +25,8 @@ const MAX_EVENT_BYTES: usize = 1 << 20;
 const MAX_UNDECIDED_LINES: usize = 64;
 /// The size of each log's cache of JSON shapes, of which a node has hundreds.
 const MAX_SHAPE_EDGES: usize = 128;
+/// The length of the ID that log-tail gives a file. Without such an ID, events get no `_id`.
+const FILE_ID_BYTES: usize = 8;
 const STREAMS: [Stream; 3] = [Stream::Unspecified, Stream::Stdout, Stream::Stderr];
 
 /// The user's formats and filters.
@@ -201,6 +203,8 @@ impl LogParser {
     fn parse_line(&mut self, log: &mut LogState, offset: u64, bytes: &[u8], text: &str, rows: &mut Vec<u8>) {
         self.counts.lines += 1;
         let event_start = |envelope| EventStart::Line { offset, line: text.as_bytes(), envelope };
+        // A container runtime wraps each line in an envelope, and splits a long one into pieces. `piece` is the
+        // payload as bytes, which may end within a character, and `message` is the same as text.
         let docker_line;
         let (envelope, piece, message) = if let Some((envelope, start)) = container::parse_cri(text) {
             (envelope, bytes.get(start..).unwrap_or_default(), &text[start..])
@@ -215,6 +219,7 @@ impl LogParser {
 
         let event_start = EventStart::Line { offset, line: text.as_bytes(), envelope: Some(&envelope) };
         let pending = &mut log.pending.streams[envelope.stream as usize];
+        // The payload is a later piece of a line, the first piece of one, or a whole line.
         if !pending.partial_row_prefix.is_empty() {
             self.counts.joined_lines += 1;
         } else if envelope.is_partial {
@@ -257,6 +262,7 @@ impl LogParser {
         );
     }
 
+    /// Adds a line, whose masks are already applied, to the pending event, or finishes that event and starts another.
     #[inline]
     fn parse_masked(
         &mut self,
@@ -272,6 +278,8 @@ impl LogParser {
             let has_room =
                 pending.row.len() < MAX_EVENT_BYTES && pending.undecided_lines.len() < MAX_UNDECIDED_LINES;
             if !pending.row.is_empty() && has_room && self.continues(&log.format, pending, line) {
+                // After an exception's header, a plain line may be more of its message, or a new event. It stays
+                // undecided until a frame follows or the event ends.
                 let is_in_doubt = !pending.undecided_lines.is_empty() || !trace::is_inner_line(line);
                 if was_in_message && pending.trace == Trace::Message && is_in_doubt {
                     let mut prefix = Vec::new();
@@ -285,7 +293,8 @@ impl LogParser {
                 return;
             }
 
-            // The released lines may end in an event that this line continues.
+            // If the event had undecided lines, they become events of their own. This line may continue the last of
+            // them, so it is tried again.
             if !self.finish_event(log, stream, rows) {
                 return self.start_event(log, stream, event_start, line, rows);
             }
@@ -403,13 +412,14 @@ impl LogParser {
             return fields.write(line, clock, out);
         }
         let json = if line.starts_with('{') {
-            Some(self.json_parser.parse(line, shape_cache, clock, out))
+            self.json_parser.parse(line, shape_cache, clock, out)
         } else {
             None
         };
-        json.flatten().unwrap_or_else(|| formats::parse(line, &self.clock, out))
+        json.unwrap_or_else(|| formats::parse(line, &self.clock, out))
     }
 
+    /// Applies the filters to a new event, counts it, and returns its standing.
     #[inline]
     fn count_event(&mut self, entry: &Entry, line: &str) -> Standing {
         self.counts.last_format = Some(entry.format);
@@ -450,7 +460,7 @@ impl LogParser {
                 return true;
             }
         };
-        if id.len() == 8 {
+        if id.len() == FILE_ID_BYTES {
             row.extend_from_slice(b"\"_id\":\"");
             event_id::write(id, offset, line, row);
             row.extend_from_slice(b"\",");

@@ -112,6 +112,7 @@ impl Trace {
         let is_class = ["Exception", "Error", "Throwable"].iter().any(|kind| name.ends_with(kind))
             && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._$:".contains(&byte));
         let is_rails_class = name.contains("::") && line.ends_with("):");
+        // A name with a dot, such as `java.io.IOException`, may be followed by more lines of its message.
         match (is_header && (is_class || is_rails_class), name.contains('.')) {
             (true, true) => Self::Message,
             (true, false) if name != "Error" => Self::Frames,
@@ -158,6 +159,8 @@ impl Trace {
         }
     }
 
+    /// Like [`Self::next`], for a line that is not indented. The match is on the current state and on the kind of trace
+    /// that this line would start. An arm that yields a state means that the line continues the trace.
     #[expect(clippy::match_same_arms, reason = "the first arm that matches decides")]
     fn next_unindented(self, line: &str, is_routine: bool, is_severe: bool) -> (Continuation, Self) {
         let started = Self::detect(line);
@@ -200,7 +203,7 @@ impl Trace {
     }
 }
 
-/// Whether a line that continues an event does so whatever follows it.
+/// Whether a line is certainly part of the trace before it, so that the decision need not wait for a frame.
 pub(crate) fn is_inner_line(line: &str) -> bool {
     line.is_empty() || line.starts_with([' ', '\t']) || starts_with_any(line, &INNER_PREFIXES)
 }

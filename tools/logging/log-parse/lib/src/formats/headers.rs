@@ -6,6 +6,9 @@ use crate::Level;
 use crate::row::{self, EventLevel};
 use crate::time::{LineTime, Stamp, scan};
 
+/// The length of the longest level of Python with its colon.
+const MAX_PYTHON_LABEL_BYTES: usize = "CRITICAL:".len();
+
 /// The number of bytes after the time in which `PostgreSQL`'s severity is looked for.
 const MAX_POSTGRESQL_PREFIX_BYTES: usize = 160;
 
@@ -66,7 +69,11 @@ fn spring_boot<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>, &
     let mut count = 0;
     while let Some(bracketed) = rest.strip_prefix('[') {
         let (name, after) = bracketed.split_once("] ")?;
-        (*names.get_mut(count)?, rest, count) = (name.trim(), after, count + 1);
+        // A line with more than three names in brackets has another format.
+        let slot = names.get_mut(count)?;
+        *slot = name.trim();
+        rest = after;
+        count += 1;
     }
 
     let (logger, rest) = split_at_byte(rest, b' ')?;
@@ -92,7 +99,7 @@ fn python_dashes<'a>(text: &'a str, out: &mut Vec<u8>) -> Option<(Option<Level>,
 
 /// `ERROR:logger:message`, the default of Python's logging module.
 pub(super) fn python_basic<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
-    let length = line.bytes().take(9).position(|byte| byte == b':')?;
+    let length = line.bytes().take(MAX_PYTHON_LABEL_BYTES).position(|byte| byte == b':')?;
     let level = python_level(&line[..length])?;
     let (logger, message) = split_at_byte(&line[length + 1..], b':')?;
     let is_logger = logger.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));

@@ -62,7 +62,7 @@ const TIME_NAMES: &[&str] = &[
 ];
 /// Fields that imply a level: Serilog's time, the caller, verbosity and error of Kubernetes, `MongoDB`'s time and letter.
 const HINT_NAMES: &[&str] = &["@t", "caller", "v", "err", "t.$date", "s"];
-/// The number of different names above.
+/// The number of different names above. `@t` and `t.$date` are in two lists.
 const FIELD_COUNT: usize = MESSAGE_NAMES.len() + LEVEL_NAMES.len() + TIME_NAMES.len() + HINT_NAMES.len() - 2;
 /// The deepest nesting that a `flattened` field of Elasticsearch takes by default.
 const MAX_DEPTH: usize = 20;
@@ -125,6 +125,7 @@ impl JsonParser {
         }
 
         let time = clock.map_or(LineTime::Absent, |clock| {
+            // The first readable time counts. If none is readable, the result is `Unreadable`; without any, `Absent`.
             let mut readings =
                 times.iter().filter_map(|slot| time_text(values[*slot])).map(|text| clock.field(&text));
             let first = readings.next().unwrap_or_default();
@@ -162,6 +163,7 @@ fn time_text(value: Value<'_>) -> Option<Cow<'_, str>> {
     Some(format!("{seconds}.{nanos:0>9}").into())
 }
 
+/// Returns the level of a line that has no level field. The argument has the values of [`HINT_NAMES`], in that order.
 fn implied_level(
     [serilog_time, caller, verbosity, error, mongodb_time, letter]: [Value; 6],
 ) -> Option<Level> {
@@ -185,6 +187,7 @@ fn implied_level(
 
 /// Whether a search server takes the object: it has no key twice, and is not nested too deeply.
 fn is_storable(object: &str, depth: usize) -> bool {
+    // Searching a short list is faster than hashing, so only the keys after the first 32 go into the set.
     let mut few_keys = Vec::with_capacity(16);
     let mut many_keys = HashSet::new();
     let mut is_fit = depth <= MAX_DEPTH;

@@ -9,6 +9,7 @@ use crate::time::{LineTime, Stamp, scan};
 pub(super) fn parse_with_priority<'a>(line: &'a str, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     let (digits, rest) =
         split_at_byte(line.strip_prefix('<')?, b'>').filter(|(digits, _)| is_digits(digits))?;
+    // The priority is facility * 8 + severity, and there are 24 facilities.
     let priority = digits.parse::<u8>().ok().filter(|number| *number < 192)?;
     let start = out.len();
     row::write_raw("log.syslog.priority", &priority.to_string(), out);
@@ -51,11 +52,12 @@ pub(super) fn parse_after_time<'a>(
     // looks like a host shows that they are syslog's.
     let is_syslog = match time.get(10)? {
         b'T' => {
-            time.len() == 32
+            time.len() == "2026-01-31T12:00:00.123456+01:00".len()
                 || tag.ends_with(']')
                 || tag == "kernel"
                 || host.contains(|c: char| c.is_ascii_digit())
         }
+        // The traditional form: `Jan 31 12:00:00`.
         _ => time[3] == b' ' && time[9] == b':',
     };
 

@@ -72,6 +72,7 @@ fn time_in_header(line: &str, own_level: Option<Level>, clock: &Clock) -> Option
 }
 
 fn level_around_time(before: &str, after: &str) -> Option<Level> {
+    // Redis writes `PID:ROLE TIME SIGN message`, where the sign is the level.
     let is_redis = before
         .trim_matches(['[', ']'])
         .split_once(':')

@@ -208,6 +208,8 @@ impl Clock {
     #[inline]
     pub(crate) fn write_runtime_time(&mut self, text: &str, out: &mut Vec<u8>) -> bool {
         let bytes = text.as_bytes();
+        // A time such as `2026-01-31T12:00:00.123456789Z`, in this century or the next and without a leap second,
+        // is copied as it is.
         let is_canonical = matches!(bytes, [b'2', b'0' | b'1', .., b'Z'])
             && (20..=30).contains(&bytes.len())
             && bytes[10] == b'T'
@@ -242,6 +244,7 @@ impl Clock {
     pub(crate) fn unix_seconds(&self, stamp: &Stamp) -> Option<i64> {
         let today = || Stamp::from_unix(self.now);
         let seconds = if stamp.month == 0 {
+            // A time of day alone is on the latest day on which it is at most an hour ahead.
             let on_day = |offset| {
                 let Stamp { year, month, day, .. } = Stamp::from_unix(self.now + offset * SECONDS_PER_DAY);
                 self.in_zone(&Stamp { year, month, day, ..*stamp })
@@ -252,6 +255,7 @@ impl Clock {
                 Some(_) if stamp.is_order_unsure && self.has_likelier_order(stamp) => return None,
                 Some(_) => self.in_zone(stamp)?,
                 // The latest such date that is past, or ahead only as far as a sender's zone or clock explains.
+                // Two leap years can be eight years apart.
                 None => (today().year?.saturating_sub(8)..=today().year? + 1)
                     .rev()
                     .filter_map(|year| self.in_zone(&Stamp { year: Some(year), ..*stamp }))
@@ -261,7 +265,8 @@ impl Clock {
         if STORABLE_SECONDS.contains(&seconds) { Some(seconds) } else { None }
     }
 
-    /// Whether a date such as `03/01/26` is nearer to today with the year last.
+    /// Whether a date such as `03/01/26`, which was read with the year first, is nearer to today if it is read as
+    /// day/month/year or as month/day/year.
     fn has_likelier_order(&self, stamp: &Stamp) -> bool {
         let distance = |stamp: Stamp| stamp.wall_seconds().map_or(u64::MAX, |time| time.abs_diff(self.now));
         let first = stamp.year.unwrap_or(0) % 100;

@@ -71,6 +71,7 @@ pub(crate) fn unix(number: &str) -> Option<Stamp> {
     let (integer, decimals) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     let integer_length = integer.len() + usize::from(exponent.parse::<u8>().ok()?);
     let mut digits = [integer, decimals].concat();
+    // The seconds have 9 or 10 digits, and each finer unit adds three.
     if !matches!(integer_length, 9 | 10 | 12 | 13 | 15 | 16 | 18 | 19)
         || !digits.bytes().all(|byte| byte.is_ascii_digit())
     {
@@ -96,6 +97,9 @@ pub(crate) fn resembles_time(text: &str) -> bool {
 }
 
 /// The bytes that are not read yet.
+///
+/// A method that fails may have consumed some bytes, so alternatives are tried with [`Cursor::attempt`]. A call of
+/// [`Cursor::expect`] without `?` skips an optional byte.
 #[derive(Clone, Copy)]
 struct Cursor<'a>(&'a [u8]);
 
@@ -247,6 +251,7 @@ impl Cursor<'_> {
         let stamp = self.clock(Stamp { year, month, day, ..Stamp::default() }, b':')?;
         let stamp = self.zone(stamp);
         let stamp = Stamp { year: year.or_else(|| self.attempt(Self::spaced_year)), ..stamp };
+        // The zone may also follow the year.
         Some(if stamp.zone == Zone::Local { self.zone(stamp) } else { stamp })
     }
 
