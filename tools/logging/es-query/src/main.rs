@@ -150,7 +150,10 @@ fn warn_about_range(query: &str) {
 
 fn build_query(args: &Args) -> Value {
     let mut filter = Vec::new();
-    if let Some(query) = &args.query {
+    // For Elasticsearch, an empty query matches nothing.
+    if let Some(query) = &args.query
+        && !query.trim().is_empty()
+    {
         filter.push(json!({"query_string": {"query": query, "default_operator": "AND"}}));
     }
     if let Some(since) = args.since {
