@@ -153,7 +153,8 @@ fn parse_term(tokens: &mut Tokens, depth: usize) -> Result<Selector, String> {
 }
 
 fn is_operand(token: &str) -> bool {
-    !token.contains(['&', '|', '!', '=', '(', ')'])
+    // `[!` starts a negated class of a wildcard.
+    !token.replace("[!", "[").contains(['&', '|', '!', '=', '(', ')'])
 }
 
 #[cfg(test)]
@@ -186,6 +187,7 @@ mod tests {
     #[test]
     fn a_negated_class_is_part_of_its_pattern() {
         assert_eq!(tokenize("name!=cp[!1]&&!a=b"), ["name", "!=", "cp[!1]", "&&", "!", "a", "=", "b"]);
+        assert_eq!(selected_hosts("name=lb[!1]"), "lb2");
     }
 
     #[test]

@@ -83,6 +83,7 @@ impl RecordPreparer {
 
     /// Chooses the partitions of a bare mark: a message without a value that only marks the start or the end of a
     /// snapshot. It goes to its own partition if this topic has that one, and to all partitions otherwise.
+    /// Fails if the options demand a partition that the mark or the topic lacks.
     fn place_bare_mark(&self, mark: &mut ProducerRecord) -> Result<Delivery, InvalidMessage> {
         if let Some(partition) = self.fixed_partition(mark)? {
             mark.partition = Some(partition);
