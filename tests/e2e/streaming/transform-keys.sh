@@ -55,7 +55,7 @@ expect 0 record-clean --pipeline pipeline.yaml --step hashed --key login tombsto
 proved "a pipe gives the same keys, and its advice for a tombstone without a row works"
 
 head -n 1 messages | jq -c '.key |= @base64 | del(.headers)' >encoded
-expect 0 record-clean --pipeline pipeline.yaml --step hashed encoded && assert_stderr 'not cleaned'
+expect 2 record-clean --pipeline pipeline.yaml --step hashed encoded && assert_stderr 'may encode a hidden one'
 expect 0 record-clean --pipeline pipeline.yaml --step hashed --key login encoded
 assert_records '.[0].key | test("^[0-9a-f]{64}$")'
-proved "a key in another encoding is named, and is cleaned once its column is declared"
+proved "a key in another encoding is refused, and is cleaned once its column is declared"
