@@ -7,6 +7,7 @@ from ..trial import Trial
 
 BALANCERS = 2
 CONTROL_PLANES = 3
+HOSTS_PER_RACK = 20
 
 
 def host(trial: Trial, number: int) -> dict[str, Any]:
@@ -30,3 +31,26 @@ def platform(trial: Trial, host_count: int) -> dict[str, Any]:
         "load_balancing": {"vrid": 51},
         "hosts": [host(trial, number) for number in range(host_count)],
     }
+
+
+def site(trial: Trial, host_count: int) -> dict[str, Any]:
+    """Returns `platform` as a data centre has it: each host has a BMC, a zone and a rack, and each rack a group of nodes."""
+    document = platform(trial, host_count)
+    document["network"]["bmc_cidrs"] = ["10.1.0.0/16"]
+
+    for number, machine in enumerate(document["hosts"]):
+        machine["bmc"] = {"address": machine["ip"].replace("10.0.", "10.1.", 1)}
+        machine["labels"] = {"zone": "abc"[number % 3], "rack": f"r{number // HOSTS_PER_RACK + 1}"}
+
+    racks = dict.fromkeys(machine["labels"]["rack"] for machine in document["hosts"])
+    document["cluster"]["node_groups"] = [{"select": f"rack={rack}", "labels": {"example.org/rack": rack}} for rack in racks]
+    return document
+
+
+def with_role(document: dict[str, Any], *roles: str) -> list[dict[str, Any]]:
+    """Returns the hosts that have one of these roles."""
+    return [machine for machine in document["hosts"] if set(roles) & set(machine["roles"])]
+
+
+def nodes(document: dict[str, Any]) -> list[dict[str, Any]]:
+    return with_role(document, "control-plane", "worker")
