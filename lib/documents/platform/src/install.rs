@@ -68,7 +68,7 @@ pub const IMAGE_PACKAGES: &str = "linux-image-amd64 initramfs-tools busybox zstd
     firmware-bnx2 firmware-bnx2x firmware-intel-misc firmware-qlogic firmware-realtek";
 
 /// The UUID of a machine's firmware.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MachineUuid(pub u128);
 
 impl MachineUuid {
@@ -96,10 +96,14 @@ impl MachineUuid {
 
     /// Whether both name one machine, in any byte order of SMBIOS or IPMI.
     pub fn is_same(self, other: Self) -> bool {
-        let orders = |uuid: Self| [uuid, uuid.swapped()];
-        orders(self)
-            .into_iter()
-            .any(|own| orders(other).into_iter().any(|other| own == other || own.0.swap_bytes() == other.0))
+        self.byte_orders().contains(&other)
+    }
+
+    /// Returns each UUID that names the same machine. IPMI reverses all bytes, and either side may be swapped.
+    pub(crate) fn byte_orders(self) -> [Self; 6] {
+        let swapped = self.swapped();
+        let [reversed, swapped_reversed] = [self, swapped].map(|uuid| Self(uuid.0.swap_bytes()));
+        [self, swapped, reversed, swapped_reversed, reversed.swapped(), swapped_reversed.swapped()]
     }
 }
 

@@ -16,6 +16,25 @@ fn example_is_valid() {
 }
 
 #[test]
+fn names_the_first_host_with_the_same_uuid_in_any_byte_order() {
+    let uuids = [
+        "00112233-4455-6677-8899-aabbccddeeff",
+        "00112233-4455-6677-8899-aabbccddeefe",
+        "33221100-5544-7766-8899-AABBCCDDEEFF",
+        "ffeeddcc-bbaa-9988-7766-554433221100",
+    ];
+    let mut hosts = vec!["hosts:\n".to_owned()];
+    for (n, uuid) in uuids.iter().enumerate() {
+        hosts.push(format!("  - {{name: m{n}, roles: [worker], ip: 10.77.0.5{n}, uuid: {uuid}}}\n"));
+    }
+
+    let problems = problems_with("hosts:\n", &hosts.concat());
+
+    let messages: Vec<_> = problems.iter().map(|problem| problem.split_once(": ").unwrap().1).collect();
+    assert_eq!(messages, ["hosts[2].uuid: m0 is the same machine", "hosts[3].uuid: m0 is the same machine"]);
+}
+
+#[test]
 fn rejects_a_vip_that_is_a_host_address() {
     assert_eq!(
         problems_with("vips: [10.77.0.100]", "vips: [10.77.0.21]"),

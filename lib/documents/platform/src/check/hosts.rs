@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use super::Validator;
+use crate::install::MachineUuid;
 use crate::model::Role;
 
 impl Validator<'_> {
@@ -20,12 +21,7 @@ impl Validator<'_> {
             }
         }
 
-        let hosts = &self.platform.hosts;
-        for (n, uuid) in hosts.iter().enumerate().filter_map(|(n, host)| Some((n, host.uuid.as_ref()?))) {
-            if let Some(first) = hosts[..n].iter().find(|other| other.has_uuid(uuid)) {
-                self.report(format!("hosts[{n}].uuid"), format!("{} is the same machine", first.name));
-            }
-        }
+        self.check_unique_machines();
 
         let mut paths_by_address: HashMap<IpAddr, String> = HashMap::new();
         for (address, path) in self.addresses() {
@@ -33,6 +29,20 @@ impl Validator<'_> {
                 Some(first) => self.report(path, format!("{address} is also {first}")),
                 None => drop(paths_by_address.insert(address, path)),
             }
+        }
+    }
+
+    fn check_unique_machines(&self) {
+        let hosts = &self.platform.hosts;
+        let mut indexes_by_uuid: HashMap<MachineUuid, usize> = HashMap::new();
+        for (n, host) in hosts.iter().enumerate() {
+            let Some(uuid) = host.uuid.as_deref().and_then(MachineUuid::parse) else { continue };
+
+            let first = uuid.byte_orders().iter().filter_map(|order| indexes_by_uuid.get(order)).min();
+            if let Some(&first) = first {
+                self.report(format!("hosts[{n}].uuid"), format!("{} is the same machine", hosts[first].name));
+            }
+            indexes_by_uuid.entry(uuid).or_insert(n);
         }
     }
 
