@@ -32,6 +32,11 @@ pub struct NodeGroup {
 classes!(NodeGroup { Rolling: select, kubelet; AtOnce: labels; Downtime: taints; });
 
 impl NodeGroup {
+    pub(crate) fn selects_any<'a>(&self, nodes: impl IntoIterator<Item = &'a HostEntry>) -> bool {
+        let Ok(selector) = self.select.parse::<Selector>() else { return false };
+        nodes.into_iter().any(|node| selector.matches(node))
+    }
+
     pub(crate) fn unmatched_terms(&self, hosts: &[HostEntry]) -> Vec<UnmatchedTerm> {
         self.select.parse::<Selector>().map_or_default(|selector| selector.unmatched_terms(hosts))
     }
@@ -88,7 +93,9 @@ impl Platform {
     pub fn node_settings(&self, host: &Host) -> NodeSettings {
         let mut settings =
             NodeSettings { kubelet_flags: self.cluster.kubelet.flags.clone(), ..NodeSettings::default() };
-        for group in self.cluster.node_groups.iter().filter(|group| self.is_in_group(host, group)) {
+        let Some(entry) = self.node_entry(host) else { return settings };
+
+        for group in self.cluster.node_groups.iter().filter(|group| group.selects_any([&entry])) {
             settings.labels.extend(group.labels.clone());
             settings.kubelet_flags.extend(group.kubelet.flags.clone());
             for taint in &group.taints {
@@ -100,9 +107,10 @@ impl Platform {
         settings
     }
 
-    pub(crate) fn is_in_group(&self, host: &Host, group: &NodeGroup) -> bool {
-        (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker))
-            && group.select.parse::<Selector>().is_ok_and(|selector| selector.matches(&self.host_entry(host)))
+    /// Returns the record by which groups select a host; `None` if it is no node.
+    pub(crate) fn node_entry(&self, host: &Host) -> Option<HostEntry> {
+        let is_node = host.has_role(Role::ControlPlane) || host.has_role(Role::Worker);
+        if is_node { Some(self.host_entry(host)) } else { None }
     }
 
     /// Returns the number of workers that take pods without tolerations.

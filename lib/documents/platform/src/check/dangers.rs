@@ -185,9 +185,10 @@ impl Validator<'_> {
 
     fn check_groups_have_nodes(&self) {
         let platform = self.platform;
+        let nodes: Vec<_> = platform.hosts.iter().filter_map(|host| platform.node_entry(host)).collect();
         for (index, group) in platform.cluster.node_groups.iter().enumerate() {
             let path = format!("cluster.node_groups[{index}].select");
-            if !platform.hosts.iter().any(|host| platform.is_in_group(host, group)) {
+            if !group.selects_any(&nodes) {
                 self.report_with_hint(
                     &path,
                     "it matches no node",
