@@ -57,7 +57,8 @@ impl Platform {
         self.hosts.iter().map(|host| self.host_entry(host))
     }
 
-    pub(crate) fn host_entry(&self, host: &Host) -> HostEntry {
+    /// Returns one host as an inventory record.
+    pub fn host_entry(&self, host: &Host) -> HostEntry {
         HostEntry {
             cluster: self.cluster.name.clone(),
             name: host.name.clone(),

@@ -1,5 +1,7 @@
 //! Finds the findings that follow from a host that is down, so that the text can fold them under it.
 
+use std::collections::HashMap;
+
 use cluster_records::subject::WORKLOAD_KINDS;
 use records::{Finding, Status};
 
@@ -9,21 +11,46 @@ use super::render::description;
 /// The checks of what runs on every node.
 const PER_NODE_CHECKS: [&str; 2] = ["calico-ready", "daemonset"];
 
-fn names(text: &str, host: &str) -> bool {
-    text.split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == host)
+/// The findings of the hosts that are down.
+pub(super) struct DeadHosts<'a> {
+    findings: Vec<&'a Finding>,
+    /// The position of each host's first finding.
+    positions: HashMap<&'a str, usize>,
 }
 
-/// Whether the finding is about the host, or about a workload that has only lost some of its pods.
-pub(super) fn follows_from(finding: &Finding, dead: &Finding) -> bool {
-    if finding.check == UNREACHABLE || dead.check != UNREACHABLE {
-        return false;
+impl<'a> DeadHosts<'a> {
+    pub(super) fn new(findings: &[&'a Finding]) -> Self {
+        let findings: Vec<_> =
+            findings.iter().copied().filter(|finding| finding.check == UNREACHABLE).collect();
+
+        let mut positions = HashMap::new();
+        for (position, &finding) in findings.iter().enumerate() {
+            positions.entry(finding.target.as_str()).or_insert(position);
+        }
+        Self { findings, positions }
     }
-    let is_thinned = finding.status == Status::Warn
-        && (WORKLOAD_KINDS.contains(&finding.check.as_str()) || finding.check == "coredns-ready");
-    is_thinned
-        || PER_NODE_CHECKS.contains(&finding.check.as_str())
-        || names(&finding.target, &dead.target)
-        || names(&description(finding), &dead.target)
+
+    /// Returns the first host that the finding names. A workload that has only lost some of its pods follows from any.
+    pub(super) fn cause_of(&self, finding: &Finding) -> Option<&'a Finding> {
+        if finding.check == UNREACHABLE {
+            return None;
+        }
+
+        let is_thinned = finding.status == Status::Warn
+            && (WORKLOAD_KINDS.contains(&finding.check.as_str()) || finding.check == "coredns-ready");
+        if is_thinned || PER_NODE_CHECKS.contains(&finding.check.as_str()) {
+            return self.findings.first().copied();
+        }
+
+        let description = description(finding);
+        let names = words(&finding.target).chain(words(&description));
+        let position = names.filter_map(|name| self.positions.get(name)).min()?;
+        Some(self.findings[*position])
+    }
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric() && c != '-')
 }
 
 /// Returns a line for each effect that says something new, and one for all checks that could not run.

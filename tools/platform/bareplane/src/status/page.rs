@@ -1,5 +1,7 @@
 //! The status as a page: its areas, the hosts, and what to do.
 
+use std::collections::{BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use cli::{Context, Error, Result};
@@ -19,14 +21,32 @@ fn problem(finding: &Finding) -> Value {
     json!({"status": finding.status, "target": finding.target, "check": finding.check, "why": description(finding), "fix": advice, "next": command})
 }
 
-/// A host has the status of its worst finding.
-fn tile(platform: &Platform, host: &Host, findings: &[&Finding]) -> Value {
-    let is_host = |word: &str| {
-        platform.matches_node_name(host, word) || host.addresses().any(|own| word.parse() == Ok(own))
-    };
-    let own: Vec<_> =
-        findings.iter().filter(|finding| finding.target.rsplit(' ').next().is_some_and(is_host)).collect();
+/// Returns the findings of each host, in their order. Their targets end with its name or one of its addresses.
+fn group_by_host<'a>(platform: &'a Platform, findings: &[&'a Finding]) -> HashMap<&'a str, Vec<&'a Finding>> {
+    let mut by_name = HashMap::new();
+    let mut by_address = HashMap::new();
+    for host in &platform.hosts {
+        by_name.insert(host.name.as_str(), host);
+        by_address.extend(host.addresses().map(|address| (address, host)));
+    }
 
+    let mut groups: HashMap<_, Vec<_>> = HashMap::new();
+    for &finding in findings {
+        let word = finding.target.rsplit(' ').next().unwrap_or_default();
+        let short_name = word.split('.').next().unwrap_or_default();
+        let named = by_name.get(short_name).copied().filter(|host| platform.matches_node_name(host, word));
+        let addressed = word.parse::<IpAddr>().ok().and_then(|address| by_address.get(&address).copied());
+
+        let names: BTreeSet<_> = named.into_iter().chain(addressed).map(|host| host.name.as_str()).collect();
+        for name in names {
+            groups.entry(name).or_default().push(finding);
+        }
+    }
+    groups
+}
+
+/// A host has the status of its worst finding.
+fn tile(host: &Host, own: &[&Finding]) -> Value {
     json!({
         "name": host.name,
         "status": own.first().map_or(json!("ok"), |worst| json!(worst.status)),
@@ -41,7 +61,12 @@ pub(super) fn render(platform: &Platform, reports: &[Report]) -> Result<Vec<u8>>
     let mut records: Vec<_> = reports.iter().map(area).collect();
     let findings = worst_first(reports);
     records.push(json!({"record": "page-part", "title": "Hosts", "draw": "tiles"}));
-    records.extend(platform.hosts.iter().map(|host| tile(platform, host, &findings)));
+    let mut by_host = group_by_host(platform, &findings);
+    for host in &platform.hosts {
+        let own = by_host.remove(host.name.as_str()).unwrap_or_default();
+        records.push(tile(host, &own));
+    }
+
     if !findings.is_empty() {
         records.push(json!({"record": "page-part", "title": "What to do", "text": "Causes come before their effects."}));
         records.extend(findings.iter().map(|finding| problem(finding)));

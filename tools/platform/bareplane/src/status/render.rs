@@ -92,12 +92,19 @@ pub(super) fn text(reports: &[Report], columns: usize) -> String {
 
     let mut text: String = reports.iter().map(area_line).collect();
     let findings = worst_first(reports);
-    let cause_of =
-        |finding: &Finding| findings.iter().copied().find(|dead| effects::follows_from(finding, dead));
+    let dead_hosts = effects::DeadHosts::new(&findings);
     let labelled = findings.iter().map(|finding| (label(finding.status), *finding));
-    let all: Vec<_> = labelled.chain(notes(reports).map(|note| ("note", note))).collect();
 
-    for (label, finding) in all.iter().copied().filter(|(_, finding)| cause_of(finding).is_none()) {
+    let mut independent = Vec::new();
+    let mut caused = Vec::new();
+    for (label, finding) in labelled.chain(notes(reports).map(|note| ("note", note))) {
+        match dead_hosts.cause_of(finding) {
+            Some(cause) => caused.push((cause, finding)),
+            None => independent.push((label, finding)),
+        }
+    }
+
+    for (label, finding) in independent {
         let (advice, command) = advice_and_command(finding);
         text += "\n";
         text +=
@@ -105,8 +112,8 @@ pub(super) fn text(reports: &[Report], columns: usize) -> String {
         text += &cli::wrap_text("    ", &description(finding), columns);
 
         if finding.check == UNREACHABLE {
-            let others = all.iter().map(|(_, other)| *other);
-            let folded: Vec<_> = others.filter(|other| cause_of(other) == Some(finding)).collect();
+            let own = caused.iter().filter(|(cause, _)| *cause == finding);
+            let folded: Vec<_> = own.map(|(_, effect)| *effect).collect();
             text += &fold(&effects::lines(finding, &folded), columns);
         }
         if !advice.is_empty() {

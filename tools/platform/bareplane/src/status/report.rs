@@ -120,10 +120,8 @@ impl Survey<'_> {
     /// Returns the shell command that runs `command` on a host; without that host, on the first one that answers.
     pub(super) fn ssh(&self, host: &str, command: &str) -> String {
         let fallback = || self.platform.control_planes().find(|host| self.probes.is_reached(&host.name));
-        let name =
-            self.platform.host(host).or_else(fallback).or(self.platform.hosts.first()).map(|host| &host.name);
-        let entry = self.platform.host_entries().find(|entry| Some(&entry.name) == name);
-        entry.map_or_default(|entry| self.args.remote.ssh_line(&entry, command))
+        let target = self.platform.host(host).or_else(fallback).or(self.platform.hosts.first());
+        target.map_or_default(|target| self.args.remote.ssh_line(&self.platform.host_entry(target), command))
     }
 
     /// Returns the command that may give a check the chance to run.
