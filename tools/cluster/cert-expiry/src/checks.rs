@@ -201,8 +201,12 @@ fn check_signatures(entry: &ChainEntry, scan: &Scan) -> Option<Finding> {
         let certificates = |source| ChainEntry::certificates(source);
         scan.chains.iter().flat_map(certificates).filter(|(_, certificate)| certificate.is_ca)
     };
+
+    // Verifying a signature is slow, and each kubelet has a CA of its own, so the named issuers go first.
+    let named = authorities().filter(|(_, authority)| authority.subject == last_certificate.issuer);
+    let others = authorities().filter(|(_, authority)| authority.subject != last_certificate.issuer);
     if last_certificate.is_signed_by(last_certificate)
-        || authorities().any(|(_, authority)| last_certificate.is_signed_by(authority))
+        || named.chain(others).any(|(_, authority)| last_certificate.is_signed_by(authority))
     {
         return None;
     }

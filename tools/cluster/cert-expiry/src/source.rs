@@ -13,7 +13,7 @@ use fault::Fault;
 use pki::x509::{Certificate, CertificateSource, parse_certificates};
 
 use crate::static_pods::{self, FileInUse};
-use crate::superseded;
+use crate::superseded::Replacements;
 
 /// A path or server given on the command line.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,13 +135,14 @@ impl Scan {
     /// Moves unused copies from `chains` to `superseded`. A file that was named explicitly, or that a static pod
     /// presents, is in use.
     fn separate_superseded(&mut self, sources: &[Source]) {
+        let index = Replacements::new(&self.chains);
         let find_replacement = |entry: &ChainEntry| {
             let is_from_directory =
                 matches!(&sources[entry.source_index], Source::Path(path) if path.is_dir());
             if !is_from_directory || self.files_in_use.iter().any(|file| file.source == entry.source) {
                 return None;
             }
-            superseded::find_replacement(entry, &self.chains).map(|replacement| replacement.source.clone())
+            index.find(entry).map(|replacement| replacement.source.clone())
         };
 
         let replacements: Vec<_> = self.chains.iter().map(find_replacement).collect();

@@ -4,6 +4,7 @@
 //! together, and a new certificate may wait beside the expired one that is in use. The path has to show which
 //! of the two is the copy.
 
+use std::collections::HashMap;
 use std::path::Path;
 
 use pki::x509::Certificate;
@@ -16,33 +17,69 @@ const COPY_WORDS: [&str; 16] = [
     "prev", "previous", "save", "saved", "tmp",
 ];
 
-/// Returns the entry that has replaced `copy`; `None` if it may be in use.
-pub(crate) fn find_replacement<'a>(copy: &ChainEntry, chains: &'a [ChainEntry]) -> Option<&'a ChainEntry> {
-    let copy_path = file_path(copy)?;
-    let old = &copy.chain[0];
-    let signed_by_same_cas = |new: &Certificate| {
-        let mut authorities =
-            chains.iter().flat_map(|entry| &entry.chain).filter(|certificate| certificate.is_ca);
-        authorities.all(|authority| old.is_signed_by(authority) == new.is_signed_by(authority))
-    };
-    chains.iter().find(|entry| {
-        let new = &entry.chain[0];
-        let Some(path) = file_path(entry).filter(|_| new.not_after > old.not_after) else { return false };
+/// The scanned chains, indexed by what a copy has in common with its replacement.
+pub(crate) struct Replacements<'a> {
+    chains: &'a [ChainEntry],
+    positions_by_role: HashMap<Role<'a>, Vec<usize>>,
+    positions_by_path: HashMap<&'a Path, Vec<usize>>,
+}
 
-        // With serverTLSBootstrap, the kubelet leaves the certificate of its first start behind.
-        if copy_path.ends_with("kubelet.crt")
-            && path == copy_path.with_file_name("kubelet-server-current.pem")
-        {
+impl<'a> Replacements<'a> {
+    pub(crate) fn new(chains: &'a [ChainEntry]) -> Self {
+        let mut positions_by_role: HashMap<_, Vec<_>> = HashMap::new();
+        let mut positions_by_path: HashMap<_, Vec<_>> = HashMap::new();
+        for (position, entry) in chains.iter().enumerate() {
+            let Some(path) = file_path(entry) else { continue };
+            positions_by_role.entry(Role::new(&entry.chain[0])).or_default().push(position);
+            positions_by_path.entry(path).or_default().push(position);
+        }
+        Self { chains, positions_by_role, positions_by_path }
+    }
+
+    /// Returns the first entry that has replaced `copy`; `None` if it may be in use.
+    pub(crate) fn find(&self, copy: &ChainEntry) -> Option<&'a ChainEntry> {
+        let copy_path = file_path(copy)?;
+        let old = &copy.chain[0];
+        let is_later = |position: &usize| self.chains[*position].chain[0].not_after > old.not_after;
+
+        let copy_words = path_words(copy_path);
+        let of_role = self.positions_by_role.get(&Role::new(old)).map_or(&[][..], Vec::as_slice);
+        let original = of_role
+            .iter()
+            .copied()
+            .filter(is_later)
+            .find(|position| self.is_copy_of(old, &copy_words, &self.chains[*position]));
+        let rotated = self.rotated_positions(copy_path).iter().copied().find(is_later);
+
+        let position = original.into_iter().chain(rotated).min()?;
+        Some(&self.chains[position])
+    }
+
+    /// With serverTLSBootstrap, the kubelet leaves the certificate of its first start behind.
+    fn rotated_positions(&self, copy_path: &Path) -> &[usize] {
+        if !copy_path.ends_with("kubelet.crt") {
+            return &[];
+        }
+
+        let path = copy_path.with_file_name("kubelet-server-current.pem");
+        self.positions_by_path.get(path.as_path()).map_or(&[], Vec::as_slice)
+    }
+
+    fn is_copy_of(&self, old: &Certificate, copy_words: &[String], entry: &ChainEntry) -> bool {
+        let new = &entry.chain[0];
+        let words = file_path(entry).map_or_default(path_words);
+        if has_copy_word(copy_words, &words) {
             return true;
         }
 
-        let copy_words = path_words(copy_path);
-        let words = path_words(path);
-        let is_marked = has_copy_word(&copy_words, &words);
-        let is_variant =
-            || is_extension_of(&copy_words, &words) && has_names_of(new, old) && signed_by_same_cas(new);
-        has_same_role(old, new) && (is_marked || is_variant())
-    })
+        is_extension_of(copy_words, &words) && has_names_of(new, old) && self.have_same_signers(old, new)
+    }
+
+    fn have_same_signers(&self, old: &Certificate, new: &Certificate) -> bool {
+        let mut authorities =
+            self.chains.iter().flat_map(|entry| &entry.chain).filter(|certificate| certificate.is_ca);
+        authorities.all(|authority| old.is_signed_by(authority) == new.is_signed_by(authority))
+    }
 }
 
 /// Returns whether a CA bundle also has a later certificate for the same key, which verifiers use instead.
@@ -60,15 +97,20 @@ fn file_path(entry: &ChainEntry) -> Option<&Path> {
     }
 }
 
-/// Compares the common names. kubeadm changes organizations on renewal, and the kubelet adds the time to the
-/// name of its own certificate.
-fn has_same_role(old: &Certificate, new: &Certificate) -> bool {
-    let common_name = |certificate: &Certificate| {
+/// What a renewal keeps. kubeadm changes organizations, and the kubelet adds the time to the name of its own
+/// certificate.
+#[derive(PartialEq, Eq, Hash)]
+struct Role<'a> {
+    is_ca: bool,
+    common_name: &'a str,
+}
+
+impl<'a> Role<'a> {
+    fn new(certificate: &'a Certificate) -> Self {
         let name = certificate.subject.rsplit("CN=").next().unwrap_or_default();
         let without_time = name.rsplit_once('@').filter(|(_, time)| time.parse::<u64>().is_ok());
-        without_time.map_or(name, |(name, _)| name).to_owned()
-    };
-    old.is_ca == new.is_ca && common_name(old) == common_name(new)
+        Self { is_ca: certificate.is_ca, common_name: without_time.map_or(name, |(name, _)| name) }
+    }
 }
 
 fn has_names_of(new: &Certificate, old: &Certificate) -> bool {
@@ -113,7 +155,7 @@ mod tests {
 
     fn is_superseded(old: ChainEntry, new: ChainEntry) -> bool {
         let chains = [old, new];
-        find_replacement(&chains[0], &chains).is_some()
+        Replacements::new(&chains).find(&chains[0]).is_some()
     }
 
     #[test]
