@@ -259,6 +259,12 @@ impl DisruptionBudget {
             && self.spec.selector.as_ref().is_some_and(|selector| selector.matches(&pod.labels))
     }
 
+    /// Returns the key and value of a label that all covered pods have; `None` if the selector lists none.
+    pub fn required_label(&self) -> Option<(&str, &str)> {
+        let (key, value) = self.spec.selector.as_ref()?.match_labels.first_key_value()?;
+        Some((key, value))
+    }
+
     /// Returns the number of evictions that the budget allows when all its pods are ready. It covers `pod_count`
     /// pods now.
     pub fn max_disruptions(&self, pod_count: usize) -> usize {

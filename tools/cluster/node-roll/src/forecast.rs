@@ -3,6 +3,8 @@
 //! A finding fails only if the drain cannot succeed. The rules for budgets are those of the eviction API:
 //! <https://kubernetes.io/docs/concepts/scheduling-eviction/api-eviction/>.
 
+mod budgets;
+
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use kubernetes::{DisruptionBudget, Node, NodeAffinity, PersistentVolume, Pod};
@@ -10,6 +12,7 @@ use maintenance::{Refusal, drain};
 use records::{Finding, Rule, Severity, Status};
 use serde::{Deserialize, Serialize};
 
+use self::budgets::Budgets;
 use crate::failure::{Failure, Result};
 use crate::operation::DrainPolicy;
 use crate::workload::{ReplicaState, WorkloadId};
@@ -96,9 +99,8 @@ pub(crate) fn findings(objects: &Objects, turns: &Turns) -> Vec<NodeFinding> {
         objects,
         turns,
         by_node: group_by(&objects.pods, |pod| Some(pod.spec.node_name.as_str())),
-        by_namespace: group_by(&objects.pods, |pod| Some(pod.metadata.namespace.as_str())),
         by_workload: group_by(&objects.pods, WorkloadId::from_pod),
-        budgets: group_by(&objects.budgets, |budget| Some(budget.metadata.namespace.as_str())),
+        budgets: Budgets::new(&objects.budgets, &objects.pods),
         volumes: volumes.collect(),
     };
 
@@ -144,9 +146,8 @@ struct Forecast<'a> {
     objects: &'a Objects,
     turns: &'a Turns,
     by_node: BTreeMap<&'a str, Vec<&'a Pod>>,
-    by_namespace: BTreeMap<&'a str, Vec<&'a Pod>>,
     by_workload: BTreeMap<WorkloadId, Vec<&'a Pod>>,
-    budgets: BTreeMap<&'a str, Vec<&'a DisruptionBudget>>,
+    budgets: Budgets<'a>,
     /// The nodes of each claim's volume, by namespace and name.
     volumes: HashMap<(&'a str, &'a str), &'a NodeAffinity>,
 }
@@ -213,13 +214,12 @@ impl Forecast<'_> {
         }
 
         let namespace = pod.metadata.namespace.as_str();
-        let budgets: Vec<_> =
-            self.budgets.get(namespace)?.iter().filter(|budget| budget.covers(&pod.metadata)).collect();
+        let budgets = self.budgets.covering(pod);
         let names: Vec<_> =
-            budgets.iter().map(|budget| format!("{namespace}/{}", budget.metadata.name)).collect();
-        let budget = match budgets[..] {
+            budgets.iter().map(|(budget, _)| format!("{namespace}/{}", budget.metadata.name)).collect();
+        let (budget, pod_count) = match budgets[..] {
             [] => return None,
-            [budget] => budget,
+            [only] => only,
             _ => {
                 return Some(
                     OVERLAPPING_BUDGETS
@@ -234,8 +234,7 @@ impl Forecast<'_> {
         }
 
         let is_covered = |pod: &&&Pod| budget.covers(&pod.metadata) && !pod.is_finished();
-        let max_disruptions =
-            budget.max_disruptions(self.by_namespace[namespace].iter().filter(is_covered).count());
+        let max_disruptions = budget.max_disruptions(pod_count);
         let pinned = evicted.iter().filter(is_covered).filter(|pod| is_ready(pod));
         let pinned_count = pinned.filter(|pod| !self.can_move(pod, &[&pod.spec.node_name])).count();
         if max_disruptions >= pinned_count.max(1) {
