@@ -39,7 +39,7 @@ pub(super) fn is_lost(state: &ClaimState) -> bool {
     state.hold == Some(HoldPhase::Lost) || state.volume.as_ref().is_some_and(|volume| volume.is_stranded)
 }
 
-/// `backups` are those of all claims, oldest first.
+/// `backups` are oldest first, and may include those of other claims.
 pub(super) fn choose(
     state: &ClaimState,
     backups: &[VolumeBackup],

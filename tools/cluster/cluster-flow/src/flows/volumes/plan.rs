@@ -1,5 +1,6 @@
 //! Turns the options and the claims' states into restores, and into findings for those that cannot be done.
 
+use std::collections::HashMap;
 use std::time::SystemTime;
 
 use cluster_records::volumes::{ClaimState, HoldPhase, Placement, VolumeBackup, VolumeRestore};
@@ -57,6 +58,11 @@ pub(super) fn make(run: &mut Run, args: &Args, states: &[ClaimState], backups: &
     selected.sort_by(|one, other| one.claim.cmp(&other.claim));
     selected.dedup();
 
+    let mut backups_by_claim: HashMap<&str, Vec<VolumeBackup>> = HashMap::new();
+    for backup in backups {
+        backups_by_claim.entry(&backup.claim).or_default().push(backup.clone());
+    }
+
     let mut plan = Plan::default();
     for state in &selected {
         let namespace = state.claim.split('/').next().unwrap_or_default();
@@ -64,8 +70,9 @@ pub(super) fn make(run: &mut Run, args: &Args, states: &[ClaimState], backups: &
         let target = copy.as_ref().unwrap_or(state);
         let at = args.at.map(SystemTime::from);
         let request = Request { at, copy: copy.as_ref(), node: args.node.as_deref(), is_forced: args.force };
+        let own_backups = backups_by_claim.get(state.claim.as_str()).map_or(&[][..], Vec::as_slice);
 
-        match choice::choose(state, backups, request) {
+        match choice::choose(state, own_backups, request) {
             Ok(Choice::Restore(restore)) => {
                 check_consistency(run, &restore.backup, backups);
                 plan.restores.push(planned(*restore, target));
