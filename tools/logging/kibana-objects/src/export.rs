@@ -1,6 +1,6 @@
 //! The `export` subcommand. Its output is stable: it changes only when a user edits an object.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cli::{Answer, Context, Out, Result};
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
     let mut objects = client.export(&query)?.unwrap_or_default();
     let summary = take_summary(&mut objects).unavailable("reading the summary of the export")?;
     let mut objects: Vec<_> = objects.into_iter().map(from_wire).collect();
-    objects.sort_by_key(name);
+    objects.sort_by_cached_key(name);
 
     let dashboard_exists = |title: &&String| objects.iter().any(|object| is_dashboard_titled(object, title));
     let unknown_titles: Vec<_> = titles.iter().filter(|title| !dashboard_exists(title)).collect();
@@ -57,9 +57,11 @@ fn reachable_names(objects: &[Value], titles: &[String]) -> BTreeSet<String> {
     let is_selected =
         |object: &&Value| titles.is_empty() || titles.iter().any(|title| is_dashboard_titled(object, title));
     let mut pending_names: Vec<_> = objects.iter().filter(is_selected).map(name).collect();
+    let objects_by_name: BTreeMap<_, _> = objects.iter().map(|object| (name(object), object)).collect();
+
     let mut visited_names = BTreeSet::new();
     while let Some(next_name) = pending_names.pop() {
-        if let Some(object) = objects.iter().find(|object| name(object) == next_name)
+        if let Some(object) = objects_by_name.get(&next_name)
             && visited_names.insert(next_name)
         {
             pending_names.extend(references(object));

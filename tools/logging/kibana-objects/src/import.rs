@@ -41,8 +41,10 @@ pub(crate) fn refuse_copied(
     let mut refused_changes = Vec::new();
     for kind in kinds {
         let existing_objects = client.list_objects(kind)?;
+        let copies = index_by_origin(&existing_objects);
         for object in new_objects.iter().filter(|object| str_field(object, "type") == kind) {
-            let Some(copy) = find_same_origin(object, &existing_objects) else { continue };
+            let origin = object["originId"].as_str().unwrap_or(str_field(object, "id"));
+            let Some(copy) = copies.get(origin) else { continue };
             let title = str_field(&copy["attributes"], "title");
             refused_changes.push(RefusedChange {
                 name: name(object),
@@ -59,9 +61,15 @@ pub(crate) fn refuse_copied(
     Ok(refused_changes)
 }
 
-fn find_same_origin<'a>(object: &Value, candidates: &'a [Value]) -> Option<&'a Value> {
-    let origin = object["originId"].as_str().unwrap_or(str_field(object, "id"));
-    candidates.iter().find(|candidate| candidate["id"] == origin || candidate["originId"] == origin)
+/// Returns, for each ID, the first object that has it as its own or as its origin.
+fn index_by_origin(objects: &[Value]) -> BTreeMap<&str, &Value> {
+    let mut index = BTreeMap::new();
+    for object in objects {
+        for id in [&object["id"], &object["originId"]].into_iter().filter_map(Value::as_str) {
+            index.entry(id).or_insert(object);
+        }
+    }
+    index
 }
 
 fn is_refused(refused: &[RefusedChange], name: &str) -> bool {

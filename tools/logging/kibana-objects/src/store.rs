@@ -244,10 +244,9 @@ impl ObjectServer for Store {
         let query = json!({"type": [DASHBOARD_TYPE, SEARCH_TYPE, CHART_TYPE], "search": owner.token, "excludeExportDetails": true});
         let matching_objects = self.client.export(&query)?.unwrap_or_default();
         let owned_objects = matching_objects.iter().filter(|object| owner.owns(object));
-        let mut names: Vec<_> = owned_objects
-            .map(name)
-            .filter(|name| desired.iter().all(|object| object.name != *name))
-            .collect();
+        let desired_names: BTreeSet<_> = desired.iter().map(|object| &object.name).collect();
+        let mut names: Vec<_> =
+            owned_objects.map(name).filter(|name| !desired_names.contains(name)).collect();
 
         // Sorting by name puts dashboards before the searches and visualizations that they show.
         names.sort();
