@@ -8,14 +8,17 @@ pub use regex::Regex;
 const MASK: &str = "***";
 /// The end of the name of a password.
 const NAME: &str = "(?:[Pp]assw(?:or)?d|PASSW(?:OR)?D)";
+const URL_PASSWORD: &str = r#"://[^ \t/:@"]*:([^ \t/"\\]+)@"#;
 
 /// Matches each line that a built-in pattern may match. Most lines need only this search.
-static SUSPECT: LazyLock<Regex> = LazyLock::new(|| compile("assw|ASSW|earer |@"));
+///
+/// The URL's pattern is here in full, since its parts are common: many lines have `://` or `"@timestamp"`.
+static SUSPECT: LazyLock<Regex> = LazyLock::new(|| compile(&format!("assw|ASSW|earer |{URL_PASSWORD}")));
 
 /// The forms that are certain to be secrets. None takes a quote or half an escape out of a JSON string.
 static SECRETS: LazyLock<[Regex; 6]> = LazyLock::new(|| {
     [
-        compile(r#"://[^ \t/:@"]*:([^ \t/"\\]+)@"#),
+        compile(URL_PASSWORD),
         compile("[Bb]earer ([A-Za-z0-9._~+/-]{16,}=*)"),
         compile(&format!(r#"{NAME}" ?: ?"((?:[^"\\]|\\.)+)""#)),
         compile(&format!(r#"{NAME}(?:=|\\" ?: ?)\\"([^"\\]+)"#)),
