@@ -22,6 +22,7 @@
 
 mod backoff;
 mod batch_backoff;
+mod capture;
 mod group;
 mod linger;
 mod process_set;

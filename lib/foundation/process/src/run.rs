@@ -1,9 +1,8 @@
 //! Runs one program until it exits or times out.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -11,6 +10,7 @@ use fault::{Fault, FaultKind};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
+use crate::capture::Capture;
 use crate::termination::{self, DeferredTermination};
 use crate::{shutdown, spawn_detached};
 
@@ -113,15 +113,15 @@ pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Err
         thread::spawn(move || stdin.write_all(&input));
     }
 
-    let stdout = spawn_reader(child.stdout.take(), options.max_output_bytes);
-    let stderr = spawn_reader(child.stderr.take(), options.max_output_bytes);
+    let stdout = Capture::start(child.stdout.take(), options.max_output_bytes);
+    let stderr = Capture::start(child.stderr.take(), options.max_output_bytes);
     let exit = wait_with_timeout(&mut child, started_at, options).map_err(error)?;
     drop(deferred_termination);
 
     // A grandchild that left the group may hold the pipes open: do not wait for it.
     let deadline = Instant::now() + Duration::from_millis(200);
-    let (stdout, is_stdout_truncated) = collect_output(&stdout, options.max_output_bytes, deadline);
-    let (stderr, is_stderr_truncated) = collect_output(&stderr, options.max_output_bytes, deadline);
+    let (stdout, is_stdout_truncated) = stdout.finish(deadline);
+    let (stderr, is_stderr_truncated) = stderr.finish(deadline);
 
     Ok(RunOutput {
         exit,
@@ -186,44 +186,6 @@ pub(crate) fn exit_from_status(status: ExitStatus) -> ProcessExit {
         Some(code) => ProcessExit::Code(code),
         None => ProcessExit::Signal(status.signal().unwrap_or_default()),
     }
-}
-
-/// Reads a stream to its end in a new thread. Sends the first `max_bytes` bytes as they arrive, and one more
-/// byte if the stream is longer.
-fn spawn_reader(stream: Option<impl Read + Send + 'static>, max_bytes: usize) -> Receiver<Vec<u8>> {
-    let (sender, receiver) = channel();
-    thread::spawn(move || {
-        let Some(mut stream) = stream else { return };
-        let mut remaining_bytes = max_bytes.saturating_add(1);
-        let mut buffer = vec![0; 64 << 10];
-
-        loop {
-            match stream.read(&mut buffer) {
-                Ok(count @ 1..) => {
-                    let send_count = count.min(remaining_bytes);
-                    remaining_bytes -= send_count;
-                    if send_count > 0 {
-                        let _ = sender.send(buffer[..send_count].to_vec());
-                    }
-                }
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Ok(0) | Err(_) => return,
-            }
-        }
-    });
-    receiver
-}
-
-/// Collects chunks until the stream ends or `deadline` passes, and returns them with whether they were
-/// truncated.
-fn collect_output(chunks: &Receiver<Vec<u8>>, max_bytes: usize, deadline: Instant) -> (Vec<u8>, bool) {
-    let mut bytes = Vec::new();
-    while let Ok(chunk) = chunks.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-        bytes.extend(chunk);
-    }
-    let is_truncated = bytes.len() > max_bytes;
-    bytes.truncate(max_bytes);
-    (bytes, is_truncated)
 }
 
 #[cfg(test)]
