@@ -3,6 +3,7 @@
 use conf::haproxy::Line;
 
 use super::health_check::HealthCheck;
+use super::proxies::Proxies;
 use super::proxy::{Proxy, split_endpoint};
 
 /// The usual port of API servers, and that of microk8s.
@@ -13,7 +14,7 @@ const OTHER_SERVICE_NAMES: [&str; 3] = ["ingress", "dashboard", "worker"];
 
 /// Returns the proxies whose servers are API servers. If none is recognized, any TCP proxy with servers may be
 /// one.
-pub(in crate::lint) fn api_backends<'p, 'a>(proxies: &'p [Proxy<'a>]) -> Vec<&'p Proxy<'a>> {
+pub(in crate::lint) fn api_backends<'p, 'a>(proxies: &'p Proxies<'a>) -> Vec<&'p Proxy<'a>> {
     let recognized = recognized_backends(proxies);
     if !recognized.is_empty() {
         return recognized;
@@ -22,7 +23,7 @@ pub(in crate::lint) fn api_backends<'p, 'a>(proxies: &'p [Proxy<'a>]) -> Vec<&'p
 }
 
 /// Returns the proxies that are API backends by their ports or their name, or else by the path of their check.
-pub(super) fn recognized_backends<'p, 'a>(proxies: &'p [Proxy<'a>]) -> Vec<&'p Proxy<'a>> {
+pub(super) fn recognized_backends<'p, 'a>(proxies: &'p Proxies<'a>) -> Vec<&'p Proxy<'a>> {
     let server_port = |proxy: &Proxy| proxy.servers().next().map(|server| port_of(server.word(2)));
     let candidates =
         || proxies.iter().filter(|proxy| server_port(proxy).is_some_and(|port| !is_other_service(port)));
@@ -30,7 +31,7 @@ pub(super) fn recognized_backends<'p, 'a>(proxies: &'p [Proxy<'a>]) -> Vec<&'p P
         |line: &Line| line.word(1).split(',').any(|endpoint| API_PORTS.contains(&port_of(endpoint)));
     let is_evident = |proxy: &&Proxy| {
         let is_behind_api_port =
-            proxy.frontends(proxies).any(|frontend| frontend.binds().any(binds_api_port));
+            proxies.frontends_of(proxy).any(|frontend| frontend.binds().any(binds_api_port));
         server_port(proxy).is_some_and(|port| API_PORTS.contains(&port))
             || is_behind_api_port
             || has_api_name(proxy.section.name())
@@ -49,17 +50,14 @@ pub(super) fn recognized_backends<'p, 'a>(proxies: &'p [Proxy<'a>]) -> Vec<&'p P
     candidates().filter(has_health_path).collect()
 }
 
-/// Returns whether a proxy's ports or name show that its servers are no API servers.
-pub(super) fn serves_other_service(proxy: &Proxy, proxies: &[Proxy]) -> bool {
+/// Returns whether the ports or the name of an unrecognized proxy show that its servers are no API servers.
+pub(super) fn serves_other_service(proxy: &Proxy) -> bool {
     let name = proxy.section.name().to_lowercase();
-    let is_recognized =
-        recognized_backends(proxies).iter().any(|other| std::ptr::eq(other.section, proxy.section));
     let has_other_port = |server: &Line| {
         let port = port_of(server.word(2));
         is_other_service(port) || port == 443 && !name.contains("api")
     };
-    !is_recognized
-        && (proxy.servers().any(has_other_port) || OTHER_SERVICE_NAMES.iter().any(|part| name.contains(part)))
+    proxy.servers().any(has_other_port) || OTHER_SERVICE_NAMES.iter().any(|part| name.contains(part))
 }
 
 /// Returns an endpoint's port, or 0 if it has none.

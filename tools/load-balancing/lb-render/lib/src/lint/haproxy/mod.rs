@@ -3,16 +3,19 @@
 mod api;
 mod health_check;
 mod keywords;
+mod proxies;
 mod proxy;
 mod rules;
 mod syntax;
 mod traffic;
 
+use std::collections::HashSet;
 use std::net::{IpAddr, SocketAddr};
 
 pub(super) use api::api_backends;
 use conf::haproxy::{Config, Line};
 use health_check::{HealthCheck, Rejection};
+pub(super) use proxies::Proxies;
 pub(super) use proxy::{Proxy, parse_duration_ms};
 
 use super::{Report, SourceFile};
@@ -32,9 +35,10 @@ pub(super) fn lint_final_newline(file: &SourceFile, report: &mut Report) {
 }
 
 pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Report) {
-    let mut proxies = Proxy::all_in_config(config);
+    let proxies = Proxies::from_config(config);
     syntax::lint(config, &proxies, report);
-    proxies.retain(|proxy| !proxy.is_disabled());
+
+    let proxies = proxies.without_disabled();
     traffic::lint_ports(&proxies, report);
 
     // The API's protocols are required only of backends that are known to be API servers.
@@ -47,29 +51,31 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
 
     let backends = api_backends(&proxies);
     for proxy in &backends {
-        let may_be_api = !api::serves_other_service(proxy, &proxies);
+        let may_be_api = !recognized_backends.is_empty() || !api::serves_other_service(proxy);
         lint_health_check(proxy, may_be_api, report);
         lint_servers(proxy, report);
         lint_detection_time(proxy, !proxy.is_node_local(&proxies), report);
         lint_connections(proxy, report);
     }
 
-    let api_frontends: Vec<_> = backends.iter().flat_map(|backend| backend.frontends(&proxies)).collect();
-    for proxy in &proxies {
+    let api_frontends = backends.iter().flat_map(|backend| proxies.frontends_of(backend));
+    let api_frontends: HashSet<_> = api_frontends.map(|frontend| frontend.section.header.number).collect();
+    let local_servers = local_servers(&backends, local_addresses);
+    for proxy in proxies.iter() {
         traffic::lint_servers(proxy, report);
-        if api_frontends.iter().any(|frontend| std::ptr::eq(*frontend, proxy)) {
+        if api_frontends.contains(&proxy.section.header.number) {
             lint_frontend(proxy, report);
         } else if proxy.binds().next().is_some() && proxy.is_tcp() && proxy.timeout("client").is_none() {
             lint_timeout(proxy, "client", report);
         }
         if proxy.is_tcp() {
             for line in proxy.binds() {
-                lint_bind(line, &backends, local_addresses, report);
+                lint_bind(line, &local_servers, local_addresses, report);
             }
         }
     }
 
-    for proxy in &proxies {
+    for proxy in proxies.iter() {
         let is_local = |bind: &Line| {
             ["127.", "localhost:", "[::1]:", "/", "unix@"]
                 .iter()
@@ -250,8 +256,15 @@ fn lint_timeout(proxy: &Proxy, side: &str, report: &mut Report) {
     }
 }
 
+/// Returns the addresses of the backends' servers that are on this machine.
+fn local_servers(backends: &[&Proxy], local_addresses: &[IpAddr]) -> Vec<SocketAddr> {
+    let servers = backends.iter().flat_map(|proxy| proxy.servers());
+    let addresses = servers.filter_map(|server| server.word(2).parse::<SocketAddr>().ok());
+    addresses.filter(|server| server.ip().is_loopback() || local_addresses.contains(&server.ip())).collect()
+}
+
 /// Lints a `bind` line for non-local addresses and for port clashes with local API servers.
-fn lint_bind(line: &Line, backends: &[&Proxy], local_addresses: &[IpAddr], report: &mut Report) {
+fn lint_bind(line: &Line, local_servers: &[SocketAddr], local_addresses: &[IpAddr], report: &mut Report) {
     for endpoint in line.word(1).split(',') {
         let Some((host, port)) = endpoint.rsplit_once(':') else { continue };
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
@@ -262,16 +275,11 @@ fn lint_bind(line: &Line, backends: &[&Proxy], local_addresses: &[IpAddr], repor
             report.add_finding(&rules::BIND_ADDRESS, Some(line.number), line.statement());
         }
 
-        let is_local =
-            |server: &SocketAddr| server.ip().is_loopback() || local_addresses.contains(&server.ip());
-        let clashes = |server: &SocketAddr| {
+        let clashes = |server: &&SocketAddr| {
             server.port().to_string() == port
                 && address.is_none_or(|a| a.is_unspecified() || a == server.ip())
         };
-        let servers = backends.iter().flat_map(|proxy| proxy.servers());
-        let addresses = servers.filter_map(|server| server.word(2).parse::<SocketAddr>().ok());
-
-        if let Some(server) = addresses.into_iter().find(|server| is_local(server) && clashes(server)) {
+        if let Some(server) = local_servers.iter().find(clashes) {
             report.add_finding(
                 &rules::PORT_CLASH,
                 Some(line.number),

@@ -3,6 +3,7 @@
 use conf::haproxy::{Config, Line, Section};
 
 use super::keywords::takes_value;
+use super::proxies::Proxies;
 
 /// A frontend, backend or listen section and its defaults.
 pub(in crate::lint) struct Proxy<'a> {
@@ -16,7 +17,7 @@ pub(in crate::lint) struct Proxy<'a> {
 impl<'a> Proxy<'a> {
     /// Returns the proxies of a configuration. A section uses the defaults that it names with `from`, or else
     /// the last `defaults` section before it.
-    pub(in crate::lint) fn all_in_config(config: &'a Config) -> Vec<Self> {
+    pub(super) fn all_in_config(config: &'a Config) -> Vec<Self> {
         let mut last_defaults = None;
         let mut proxies = Vec::new();
         for section in &config.sections {
@@ -95,17 +96,9 @@ impl<'a> Proxy<'a> {
         use_backends.chain(self.last_line(&["default_backend"])).filter(move |_| is_frontend)
     }
 
-    /// Returns the proxies whose ports lead to this proxy's servers. A `listen` section is its own frontend.
-    pub(in crate::lint) fn frontends<'p>(&self, proxies: &'p [Self]) -> impl Iterator<Item = &'p Self> {
-        proxies.iter().filter(|other| {
-            let is_routed = other.routes().any(|line| self.is_backend_named(line.word(1)));
-            other.binds().next().is_some() && (is_routed || std::ptr::eq(other.section, self.section))
-        })
-    }
-
     /// Returns whether only clients on the same host can connect, as with a proxy on every node.
-    pub(super) fn is_node_local(&self, proxies: &[Self]) -> bool {
-        let binds = self.frontends(proxies).flat_map(Self::binds);
+    pub(super) fn is_node_local(&self, proxies: &Proxies) -> bool {
+        let binds = proxies.frontends_of(self).flat_map(Proxy::binds);
         let mut endpoints = binds.flat_map(|line| line.word(1).split(',')).peekable();
         let is_loopback =
             |(host, _): (&str, &str)| host.starts_with("127.") || matches!(host, "localhost" | "::1");

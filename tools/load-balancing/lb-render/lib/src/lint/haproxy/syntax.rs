@@ -8,13 +8,14 @@ use conf::haproxy::{Config, Line, Section};
 
 use super::health_check::HealthCheck;
 use super::keywords::{self, is_listed};
+use super::proxies::Proxies;
 use super::proxy::{Proxy, keyword_pairs, parse_duration_ms, split_endpoint};
 use super::rules;
 use crate::lint::Report;
 
 const MAX_TIMEOUT_MS: f64 = 2_147_483_647.0;
 
-pub(super) fn lint(config: &Config, proxies: &[Proxy], report: &mut Report) {
+pub(super) fn lint(config: &Config, proxies: &Proxies, report: &mut Report) {
     let mut mistakes: Vec<(&Line, String)> = Vec::new();
     let has_keyword = |keyword: &str| all_lines(config).any(|line| line.keyword() == keyword);
 
@@ -40,9 +41,9 @@ pub(super) fn lint(config: &Config, proxies: &[Proxy], report: &mut Report) {
     let last_global =
         |words: &[&str]| config.sections("global").filter_map(|global| global.last(words)).last();
     let verifies_by_default = last_global(&["ssl-server-verify"]).is_none_or(|line| line.word(1) != "none");
-    for (index, proxy) in proxies.iter().enumerate() {
+    for proxy in proxies.iter() {
         let header = &proxy.section.header;
-        mistakes.extend(header_mistake(proxy, &proxies[..index]).map(|mistake| (header, mistake)));
+        mistakes.extend(header_mistake(proxy, proxies).map(|mistake| (header, mistake)));
         if !proxy.is_disabled() {
             mistakes.extend(reference_mistakes(proxy, proxies));
             mistakes.extend(server_mistake(proxy, verifies_by_default));
@@ -175,7 +176,7 @@ fn server_keyword_mistake(line: &Line) -> Option<String> {
     })
 }
 
-fn header_mistake(proxy: &Proxy, earlier: &[Proxy]) -> Option<String> {
+fn header_mistake(proxy: &Proxy, proxies: &Proxies) -> Option<String> {
     let section = proxy.section;
     if section.name().is_empty() {
         return Some(format!("`{}` needs a name", section.kind()));
@@ -188,19 +189,19 @@ fn header_mistake(proxy: &Proxy, earlier: &[Proxy]) -> Option<String> {
     }
 
     let clashes = |other: &&Section| {
-        other.name() == section.name()
-            && (other.kind() == section.kind() || [other.kind(), section.kind()].contains(&"listen"))
+        other.kind() == section.kind() || [other.kind(), section.kind()].contains(&"listen")
     };
-    let other = earlier.iter().map(|other| other.section).find(clashes)?;
+    let namesakes = proxies.named(section.name()).map(|other| other.section);
+    let other = namesakes.take_while(|other| !std::ptr::eq(*other, section)).find(clashes)?;
     Some(format!("there is already a `{}`", other.header.statement()))
 }
 
 /// Finds references to backends and ACLs that do not exist, and to backends of the wrong mode.
-fn reference_mistakes<'a>(proxy: &Proxy<'a>, proxies: &[Proxy]) -> Vec<(&'a Line, String)> {
+fn reference_mistakes<'a>(proxy: &Proxy<'a>, proxies: &Proxies) -> Vec<(&'a Line, String)> {
     let mut mistakes = Vec::new();
     for line in proxy.routes().filter(|line| !line.word(1).contains(['%', '$'])) {
         let name = line.word(1);
-        match proxies.iter().find(|other| other.is_backend_named(name)) {
+        match proxies.named(name).find(|other| other.is_backend_named(name)) {
             None => mistakes.push((line, format!("no backend is named `{name}`"))),
             Some(backend) if backend.is_tcp() && proxy.is_http() => {
                 mistakes.push((line, format!("a frontend in mode http cannot use `{name}`, in mode tcp")));

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use conf::haproxy::Line;
 
 use super::health_check::HealthCheck;
+use super::proxies::Proxies;
 use super::proxy::{Proxy, split_endpoint};
 use super::rules;
 use crate::lint::Report;
@@ -13,11 +14,11 @@ const PROXY_PROTOCOL_KEYWORDS: [&str; 5] =
     ["send-proxy", "send-proxy-v2", "send-proxy-v2-ssl", "send-proxy-v2-ssl-cn", "check-send-proxy"];
 
 /// Lints the frontends of all services for missing and shared ports.
-pub(super) fn lint_ports(proxies: &[Proxy], report: &mut Report) {
+pub(super) fn lint_ports(proxies: &Proxies, report: &mut Report) {
     let mut owners = HashMap::new();
     for proxy in proxies.iter().filter(|proxy| proxy.section.kind() != "backend") {
         let header = &proxy.section.header;
-        if proxy.binds().next().is_none() && proxy.frontends(proxies).next().is_none() {
+        if proxy.binds().next().is_none() && proxies.frontends_of(proxy).next().is_none() {
             report.add_finding(
                 &rules::UNROUTED,
                 Some(header.number),
@@ -68,11 +69,11 @@ pub(super) fn lint_servers(proxy: &Proxy, report: &mut Report) {
 
 /// Reports that no frontend leads to any of the API backends. A file without frontends is only a part of a
 /// configuration.
-pub(super) fn lint_api_route(backends: &[&Proxy], proxies: &[Proxy], report: &mut Report) {
+pub(super) fn lint_api_route(backends: &[&Proxy], proxies: &Proxies, report: &mut Report) {
     let has_dynamic_route =
         proxies.iter().flat_map(Proxy::routes).any(|line| line.word(1).contains(['%', '$']));
     let has_frontends = proxies.iter().any(|proxy| proxy.binds().next().is_some());
-    let is_routed = backends.iter().any(|backend| backend.frontends(proxies).next().is_some());
+    let is_routed = backends.iter().any(|backend| proxies.frontends_of(backend).next().is_some());
 
     if has_frontends
         && !is_routed
@@ -89,7 +90,7 @@ pub(super) fn lint_api_route(backends: &[&Proxy], proxies: &[Proxy], report: &mu
 }
 
 /// Lints the protocols between the clients and the API servers of one backend.
-pub(super) fn lint_api_protocols(backend: &Proxy, proxies: &[Proxy], report: &mut Report) {
+pub(super) fn lint_api_protocols(backend: &Proxy, proxies: &Proxies, report: &mut Report) {
     let server_with =
         |keyword: &str| backend.enabled_servers().find(|server| backend.server_has(server, keyword));
     let mut report_server = |rule, server: Option<&Line>| {
@@ -109,7 +110,7 @@ pub(super) fn lint_api_protocols(backend: &Proxy, proxies: &[Proxy], report: &mu
     }
 
     let terminates_tls = |frontend: &Proxy| frontend.binds().any(|bind| bind.has_word("ssl"));
-    let frontends: Vec<_> = backend.frontends(proxies).collect();
+    let frontends: Vec<_> = proxies.frontends_of(backend).collect();
     if frontends.iter().any(|frontend| terminates_tls(frontend)) {
         let plain_server = backend.enabled_servers().find(|server| !backend.server_has(server, "ssl"));
         report_server(&rules::TLS_MISSING, plain_server);

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use cluster_records::PartialOutage;
 use conf::haproxy::{Config, Line};
 
-use crate::lint::haproxy::{Proxy, api_backends, parse_duration_ms};
+use crate::lint::haproxy::{Proxies, Proxy, api_backends, parse_duration_ms};
 use crate::timing::round_ms;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub(super) struct ClientImpact {
 
 /// Returns the ports on which haproxy listens; `None` if a variable or a missing frontend leaves them open.
 pub(super) fn listen_ports(config: &Config) -> Option<Vec<u16>> {
-    let proxies = Proxy::all_in_config(config);
+    let proxies = Proxies::from_config(config);
     let binds = proxies.iter().flat_map(Proxy::binds);
     let endpoints = binds.flat_map(|line| line.word(1).split(','));
     let mut ports = Vec::new();
@@ -45,14 +45,14 @@ pub(super) fn listen_ports(config: &Config) -> Option<Vec<u16>> {
 }
 
 /// Returns the address and port of each `bind` in front of a backend.
-fn frontend_endpoints<'a>(backend: &Proxy<'a>, proxies: &[Proxy<'a>]) -> Vec<(&'a str, &'a str)> {
-    let binds = backend.frontends(proxies).flat_map(Proxy::binds);
+fn frontend_endpoints<'a>(backend: &Proxy<'a>, proxies: &Proxies<'a>) -> Vec<(&'a str, &'a str)> {
+    let binds = proxies.frontends_of(backend).flat_map(Proxy::binds);
     binds.flat_map(|line| line.word(1).split(',')).filter_map(|endpoint| endpoint.rsplit_once(':')).collect()
 }
 
 /// Returns the ports of the API servers, and those at which haproxy forwards to them.
 pub(super) fn api_ports(config: &Config) -> Vec<u16> {
-    let proxies = Proxy::all_in_config(config);
+    let proxies = Proxies::from_config(config);
     let mut endpoints = Vec::new();
     for backend in api_backends(&proxies) {
         endpoints.extend(frontend_endpoints(backend, &proxies));
@@ -63,7 +63,7 @@ pub(super) fn api_ports(config: &Config) -> Vec<u16> {
 
 /// Returns whether haproxy has API servers, and forwards a port of one of these addresses to other servers.
 pub(super) fn serves_applications(config: &Config, addresses: &[IpAddr]) -> bool {
-    let proxies = Proxy::all_in_config(config);
+    let proxies = Proxies::from_config(config);
     let api = api_backends(&proxies);
     let is_api = |proxy: &Proxy| api.iter().any(|backend| std::ptr::eq(backend.section, proxy.section));
     let others = proxies.iter().filter(|proxy| proxy.servers().next().is_some() && !is_api(proxy));
@@ -75,7 +75,7 @@ pub(super) fn serves_applications(config: &Config, addresses: &[IpAddr]) -> bool
 }
 
 pub(super) fn api_server_addresses(config: &Config) -> Vec<IpAddr> {
-    let proxies = Proxy::all_in_config(config);
+    let proxies = Proxies::from_config(config);
     let servers = api_backends(&proxies).into_iter().flat_map(|proxy| proxy.servers().collect::<Vec<_>>());
     servers
         .filter_map(|server| server.word(2).parse::<SocketAddr>().ok())
@@ -85,7 +85,7 @@ pub(super) fn api_server_addresses(config: &Config) -> Vec<IpAddr> {
 
 /// Predicts the effect of losing one API server. Returns `None` if the configuration has none.
 pub(super) fn predict_server_loss(config: &Config, failure: ServerFailure) -> Option<ClientImpact> {
-    let proxies = Proxy::all_in_config(config);
+    let proxies = Proxies::from_config(config);
     let proxy = api_backends(&proxies).into_iter().next()?;
     let (backups, active_servers): (Vec<_>, Vec<_>) =
         proxy.enabled_servers().partition(|server| proxy.server_has(server, "backup"));
