@@ -46,10 +46,7 @@ pub(crate) fn apply_event(
         states.entries.iter_mut().find(|entry| entry.scope == event.scope && entry.name == event.name);
     let (from, is_flapping) = if let Some(entry) = existing_entry {
         let from = entry.state;
-        // Also drop timestamps in the future, which were written before the clock stepped back.
-        entry
-            .transitions
-            .retain(|timestamp| timestamp_age(timestamp, now).is_some_and(|age| age <= HISTORY_RETENTION));
+        prune(&mut entry.transitions, now);
 
         if from != new_state {
             let excess_transitions = (entry.transitions.len() + 1).saturating_sub(MAX_TRANSITIONS);
@@ -60,9 +57,8 @@ pub(crate) fn apply_event(
         }
 
         entry.priority = event.priority;
-        let is_recent =
-            |timestamp: &&String| timestamp_age(timestamp, now).is_some_and(|age| age <= flap.window);
-        (Some(from), entry.transitions.iter().filter(is_recent).count() >= flap.count)
+        let first_of_series = entry.transitions.iter().nth_back(flap.count - 1);
+        (Some(from), first_of_series.is_some_and(|timestamp| is_within(flap.window, timestamp, now)))
     } else {
         states.entries.push(VrrpEntry {
             scope: event.scope,
@@ -105,8 +101,22 @@ fn resulting_state(state: VrrpState) -> VrrpState {
     }
 }
 
-fn timestamp_age(timestamp: &str, now: SystemTime) -> Option<Duration> {
-    now.duration_since(values::time::parse_system_time(timestamp)?).ok()
+/// Drops the transitions that are too old, and those in the future, which were written before the clock stepped
+/// back. That keeps the list in the order of time, so only its ends need a check.
+fn prune(transitions: &mut Vec<String>, now: SystemTime) {
+    let is_retained = |timestamp: &String| is_within(HISTORY_RETENTION, timestamp, now);
+
+    let end = transitions.iter().rposition(is_retained).map_or(0, |last| last + 1);
+    transitions.truncate(end);
+
+    let start = transitions.iter().position(is_retained).unwrap_or_default();
+    transitions.drain(..start);
+}
+
+/// Returns whether a timestamp is in the period that ends at `now`.
+fn is_within(period: Duration, timestamp: &str, now: SystemTime) -> bool {
+    let age = values::time::parse_system_time(timestamp).and_then(|time| now.duration_since(time).ok());
+    age.is_some_and(|age| age <= period)
 }
 
 #[cfg(test)]
