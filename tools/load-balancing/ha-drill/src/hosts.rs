@@ -20,6 +20,7 @@ use process::StopSignal;
 use crate::argv::Argv;
 use crate::observe::application::{Application, UrlArgs};
 use cluster::Cluster;
+use plan::Snapshot;
 use site::Site;
 use turn::Drill;
 
@@ -104,12 +105,17 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
 }
 
 fn run_turns(drill: &Drill, hosts: &[&Host], turns: &mut Vec<DrillHost>, out: &mut Out) -> cli::Result<()> {
-    for host in hosts {
-        if !drill.options.plan {
-            drill.await_health()?;
-        }
+    // A plan moves no pod, so one snapshot serves all its turns.
+    let snapshot_of_plan = if drill.options.plan { Some(Snapshot::fetch(drill)?) } else { None };
 
-        let mut turn = plan::plan_turn(drill, host)?;
+    for host in hosts {
+        let mut turn = if let Some(snapshot) = &snapshot_of_plan {
+            plan::plan_turn(drill, snapshot, host)?
+        } else {
+            drill.await_health()?;
+            plan::plan_turn(drill, &Snapshot::fetch(drill)?, host)?
+        };
+
         if !drill.options.plan && turn.error.is_none() {
             cli::info(format!("{}: {} for {} s", host.name, turn.fault, turn.duration_ms / 1000));
             drill.run_turn(host, &mut turn)?;
