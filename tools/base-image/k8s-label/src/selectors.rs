@@ -1,6 +1,6 @@
 //! The label selectors of the manifests. A change of labels must not change what they select.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use yaml::edit::{Node, Value};
 use yaml::manifests::{ResolvedDocument, objects};
@@ -65,7 +65,9 @@ impl Selector {
 /// The selectors of all files, and the labels of their pods.
 #[derive(Debug, Default)]
 pub(crate) struct Selectors {
-    selectors: Vec<Selector>,
+    all: Vec<Selector>,
+    /// The positions in `all` of those that may depend on a label, by its key.
+    positions: HashMap<String, Vec<usize>>,
     pods: Vec<Labels>,
 }
 
@@ -95,12 +97,7 @@ impl Selectors {
                     let requirements =
                         labels.iter().map(|(key, value)| equality_requirement(key, value)).collect();
                     let owner = object.display_name();
-                    self.selectors.push(Selector {
-                        owner,
-                        requirements,
-                        tokens: Vec::new(),
-                        is_service: false,
-                    });
+                    self.push(Selector { owner, requirements, tokens: Vec::new(), is_service: false });
                 }
 
                 self.pods.push(labels);
@@ -108,10 +105,25 @@ impl Selectors {
         }
     }
 
+    fn push(&mut self, selector: Selector) {
+        let keys = selector.requirements.iter().map(|requirement| &requirement.key);
+        for key in keys.chain(&selector.tokens) {
+            self.positions.entry(key.clone()).or_default().push(self.all.len());
+        }
+        self.all.push(selector);
+    }
+
+    /// Returns the selectors that may depend on one of these labels, in the order of the files.
+    fn depending_on(&self, labels: &Labels) -> impl Iterator<Item = &Selector> {
+        let positions: BTreeSet<_> =
+            labels.keys().filter_map(|key| self.positions.get(key)).flatten().collect();
+        positions.into_iter().map(|position| &self.all[*position])
+    }
+
     fn search<'n>(&mut self, values: &ResolvedDocument<'n>, root: &'n Node, owner: &str, is_service: bool) {
         let mut add_selector = |requirements: Vec<Requirement>, tokens: Vec<String>| {
             if !requirements.is_empty() || !tokens.is_empty() {
-                self.selectors.push(Selector { owner: owner.to_owned(), requirements, tokens, is_service });
+                self.push(Selector { owner: owner.to_owned(), requirements, tokens, is_service });
             }
         };
 
@@ -149,7 +161,7 @@ impl Selectors {
         changes: &Labels,
     ) -> Option<(String, String)> {
         let new_labels: Labels = before.clone().into_iter().chain(changes.clone()).collect();
-        for selector in &self.selectors {
+        for selector in self.depending_on(changes) {
             let owner = &selector.owner;
             let is_lost = label_set.is_selected && selector.matches(before) && !selector.matches(&new_labels);
 
