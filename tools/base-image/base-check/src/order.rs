@@ -1,6 +1,6 @@
 //! Ranks stale images for rebuilding: bases before their dependents, then by package updates, then by age.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use cluster_records::{Base, BaseState};
 
@@ -15,10 +15,6 @@ pub(crate) struct CheckedImage {
 impl CheckedImage {
     fn state(&self) -> BaseState {
         self.records.iter().map(|record| record.state).min().unwrap_or(BaseState::Unknown)
-    }
-
-    fn has_base(&self, base: &Self) -> bool {
-        base.name.is_some() && self.records.iter().any(|record| record.base == base.name)
     }
 }
 
@@ -73,12 +69,20 @@ pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImag
 
 /// Returns, for each image, the indexes of the images that are built on it, directly or indirectly.
 fn transitive_dependents(images: &[CheckedImage]) -> Vec<BTreeSet<usize>> {
+    let mut indexes_by_base: HashMap<&str, Vec<usize>> = HashMap::new();
+    for (index, image) in images.iter().enumerate() {
+        for base in image.records.iter().filter_map(|record| record.base.as_deref()) {
+            indexes_by_base.entry(base).or_default().push(index);
+        }
+    }
+
     let dependents_of = |base: usize| {
         let mut dependents = BTreeSet::new();
         let mut unvisited_indexes = vec![base];
         while let Some(parent) = unvisited_indexes.pop() {
-            for (index, image) in images.iter().enumerate() {
-                if index != base && image.has_base(&images[parent]) && dependents.insert(index) {
+            let children = images[parent].name.as_deref().and_then(|name| indexes_by_base.get(name));
+            for &index in children.into_iter().flatten() {
+                if index != base && dependents.insert(index) {
                     unvisited_indexes.push(index);
                 }
             }
