@@ -96,7 +96,19 @@ impl Pipeline {
 
     /// Finds a step by its name.
     pub fn step(&self, name: &str) -> Option<Step<'_>> {
-        self.steps().into_iter().find(|step| step.name == name)
+        let id = self.step_id(name)?;
+        Some(self.step_at(id))
+    }
+
+    /// Compares only the names: callers look up every step, and building a [`Step`] costs much more.
+    fn step_id(&self, name: &str) -> Option<StepId> {
+        let source = self.sources.iter().position(|step| step.name == name).map(StepId::Source);
+        source
+            .or_else(|| self.captures.iter().position(|step| step.name == name).map(StepId::Capture))
+            .or_else(|| self.transforms.iter().position(|step| step.name == name).map(StepId::Transform))
+            .or_else(|| self.windows.iter().position(|step| step.name == name).map(StepId::Windows))
+            .or_else(|| self.queries.iter().position(|step| step.name == name).map(StepId::Query))
+            .or_else(|| self.sinks.iter().position(|step| step.name() == name).map(StepId::Sink))
     }
 
     pub(crate) fn step_at(&self, id: StepId) -> Step<'_> {
