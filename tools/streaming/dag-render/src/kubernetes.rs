@@ -1,5 +1,7 @@
 //! Renders the manifest that runs a pipeline continuously.
 
+use std::collections::HashSet;
+
 use serde_json::{Value, json};
 
 use crate::pod::Site;
@@ -11,8 +13,9 @@ const PROGRESS_FILE: &str = "/tmp/step.prom";
 
 pub(crate) fn render(site: &Site, steps: &[Step]) -> String {
     let mut objects = [vec![site.config_map()], site.driver_rights()].concat();
+    let mut claims = HashSet::new();
     for claim in steps.iter().flat_map(|step| site.claims(step)) {
-        if !objects.contains(&claim) {
+        if claims.insert(claim.clone()) {
             objects.push(claim);
         }
     }

@@ -2,6 +2,7 @@
 
 mod spark;
 
+use std::cell::OnceCell;
 use std::path::Path;
 
 use cli::{Context, Error, Input};
@@ -32,8 +33,12 @@ pub(crate) struct Site {
     image: String,
     spark_image: String,
     references: References,
+    /// The largest `storage` of the steps that share the volume for data.
+    data_size: Option<Size>,
     /// The document and its schemas, by file name.
     config: Value,
+    /// The start of the hash of `config`, which every pod needs.
+    config_id: OnceCell<String>,
 }
 
 impl Site {
@@ -81,6 +86,10 @@ impl Site {
             ));
         }
 
+        let data_sizes =
+            references.data_steps.iter().filter_map(|step| pipeline.workloads.get(step)?.storage);
+        let data_size = data_sizes.max_by_key(|size| size.bytes);
+
         let namespace = args.namespace.clone();
         let spark_image = args.spark_image.clone().unwrap_or_else(|| pipeline.spark.image());
         let mut site = Self {
@@ -89,7 +98,9 @@ impl Site {
             image: image.to_owned(),
             spark_image,
             references,
+            data_size,
             config,
+            config_id: OnceCell::new(),
         };
         site.add_executor_templates(&args.pipeline)?;
         Ok(site)
@@ -131,10 +142,13 @@ impl Site {
         json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, field: body})
     }
 
+    fn config_id(&self) -> &str {
+        self.config_id.get_or_init(|| files::sha256_hex(self.config.to_string().as_bytes())[..10].to_owned())
+    }
+
     /// Its name has the hash of its content, so a change replaces the pods.
     pub(crate) fn config_map(&self) -> Value {
-        let id = &files::sha256_hex(self.config.to_string().as_bytes())[..10];
-        self.object("v1", "ConfigMap", id, ("data", self.config.clone()))
+        self.object("v1", "ConfigMap", self.config_id(), ("data", self.config.clone()))
     }
 
     pub(crate) fn workload(&self, step: &str) -> Workload {
@@ -154,12 +168,14 @@ impl Site {
             claim
         };
 
-        let data_steps = &self.references.data_steps;
-        let data_size =
-            data_steps.iter().filter_map(|step| self.workload(step).storage).max_by_key(|size| size.bytes);
-        let state =
-            if step.has_state { Some(claim(&step.id, self.workload(&step.owner).storage)) } else { None };
-        state.into_iter().chain(self.uses_data(step).then(|| claim(DATA_ID, data_size))).collect()
+        let mut claims = Vec::new();
+        if step.has_state {
+            claims.push(claim(&step.id, self.workload(&step.owner).storage));
+        }
+        if self.uses_data(step) {
+            claims.push(claim(DATA_ID, self.data_size));
+        }
+        claims
     }
 
     /// Returns the name, the mount path and the source of each volume.
@@ -171,7 +187,7 @@ impl Site {
             "optional": self.references.secret_files.is_empty(),
         });
         let mut volumes = vec![
-            ("config", CONFIG_DIR, json!({"configMap": {"name": self.config_map()["metadata"]["name"]}})),
+            ("config", CONFIG_DIR, json!({"configMap": {"name": self.object_name(self.config_id())}})),
             ("secrets", SECRETS_DIR, json!({"secret": secret})),
             (
                 "state",

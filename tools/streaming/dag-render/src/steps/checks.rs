@@ -1,5 +1,7 @@
 //! The tasks after the sinks: comparisons, the health check, the page, and the maintenance of lakes.
 
+use std::collections::BTreeSet;
+
 use pipeline::{Capture, Lake, Sink, Span};
 
 use super::{
@@ -61,7 +63,8 @@ impl Planner<'_> {
 
     /// Returns the health check, which follows all other tasks.
     pub(super) fn lag_step(&self, steps: &[Step]) -> Step {
-        let is_last = |step: &Step| !steps.iter().any(|other| other.upstream.contains(&step.id));
+        let upstream_ids: BTreeSet<_> = steps.iter().flat_map(|step| &step.upstream).collect();
+        let is_last = |step: &Step| !upstream_ids.contains(&step.id);
         let step = new_step(LAG_CHECK_ID, "", self.command("kafka-lag"), ids_where(steps, is_last));
         Step { cadence: Cadence::Every(MINUTE), outlasts_failures: true, ..step }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use pipeline::{Engine, Sink, TopicStep};
+use pipeline::{Engine, Sink, StepKind, TopicStep};
 
 use super::{Argv, Planner, Step, argv, new_step, shell_line};
 
@@ -101,7 +101,8 @@ impl Planner<'_> {
     }
 
     fn is_result(&self, topic: &str) -> bool {
-        self.pipeline.topic_steps().iter().any(|step| step.to == topic)
+        let writers = self.pipeline.graph().writers(topic);
+        writers.iter().any(|writer| !matches!(writer.kind, StepKind::Source(_)))
     }
 
     /// A lake that stores results waits for the queries. If they look up rows in it, it also runs before them.
