@@ -100,6 +100,7 @@ pub(crate) fn query(pipeline: &Pipeline, only_step: Option<&str>) -> cli::Result
 fn is_result(pipeline: &Pipeline, topic: &str) -> bool {
     let graph = pipeline.graph();
     let computes = |step: &Step| matches!(step.kind, StepKind::Windows(_) | StepKind::Query(_));
-    let keeps_late_rows = |step: &Step| matches!(step.kind, StepKind::Windows(windows) if pipeline.late_topic(windows) == graph.origin(topic));
-    graph.producers(topic).iter().any(computes) || pipeline.steps().iter().any(keeps_late_rows)
+    let origin = graph.origin(topic);
+    let keeps_late_rows = |windows| pipeline.late_topic(windows) == origin;
+    graph.producers(topic).iter().any(computes) || pipeline.windows.iter().any(keeps_late_rows)
 }
