@@ -141,12 +141,17 @@ impl<'a> Run<'a> {
 
         let goal = if self.job.is_bounded { Goal::End } else { Goal::Arrived };
         let mut listed_at: Option<Instant> = None;
+        let mut position = None;
         while !self.stop.is_requested() {
             let started_at = Instant::now();
             self.broker.refresh()?;
             let is_caught_up = self.read_log(goal)?;
 
-            if listed_at.is_none_or(|time| time.elapsed() >= CATALOG_INTERVAL) {
+            let earlier_position = position;
+            position = self.source.log.as_ref().map(|log| log.position());
+
+            let is_catalog_due = listed_at.is_none_or(|time| time.elapsed() >= CATALOG_INTERVAL);
+            if is_catalog_due {
                 self.check_catalog()?;
                 listed_at = Some(Instant::now());
             }
@@ -157,7 +162,13 @@ impl<'a> Run<'a> {
 
             let is_busy = has_judged || has_copied || is_polling || !is_caught_up;
             let is_finished = self.job.is_bounded && !is_busy;
-            self.commit(is_busy, is_finished)?;
+
+            // No table has changed in an empty round, so a commit would compare all their states in vain.
+            let has_log_stood_still = position.is_some() && position == earlier_position;
+            let is_empty = has_log_stood_still && !is_catalog_due && !is_busy;
+            if !is_empty || self.is_commit_due(is_finished) {
+                self.commit(is_busy, is_finished)?;
+            }
 
             if is_finished {
                 return Ok(());

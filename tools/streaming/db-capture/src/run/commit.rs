@@ -12,9 +12,17 @@ impl Run<'_> {
         self.copying.is_none() || self.job.may_repeat_snapshot()
     }
 
+    /// Whether a report or a written message waits for a commit.
+    pub(super) fn is_commit_due(&self, is_finished: bool) -> bool {
+        self.is_report_due(is_finished) || self.broker.has_uncommitted()
+    }
+
+    fn is_report_due(&self, is_finished: bool) -> bool {
+        is_finished || self.reported_at.is_none_or(|time| time.elapsed() >= HEARTBEAT_INTERVAL)
+    }
+
     pub(super) fn commit(&mut self, is_busy: bool, is_finished: bool) -> Result<(), Failure> {
-        let is_report_due =
-            is_finished || self.reported_at.is_none_or(|time| time.elapsed() >= HEARTBEAT_INTERVAL);
+        let is_report_due = self.is_report_due(is_finished);
         let heartbeat = Heartbeat { at_ms: now_ms(), is_finished };
         if !self.may_commit() {
             if is_report_due {
