@@ -34,6 +34,8 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before each connection that waits for the server's shutdown.
 const WATCH_PAUSE: Duration = Duration::from_secs(2);
 const CHUNK_BYTES: usize = 256 << 10;
+/// The least room for a read. Most chunks are one transaction, so many of them share an allocation.
+const MIN_READ_BYTES: usize = 64 << 10;
 const MAX_QUEUED_CHUNKS: usize = 16;
 /// The tag and the length.
 const HEADER_BYTES: usize = 5;
@@ -62,6 +64,8 @@ struct Feedback {
 pub(super) struct Replication {
     chunks: mpsc::Receiver<io::Result<BytesMut>>,
     buffer: BytesMut,
+    /// Whether the last wait for a chunk has ended without one.
+    has_timed_out: bool,
     feedback: Arc<Feedback>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
@@ -269,7 +273,10 @@ impl Session {
         let receive = async {
             let mut chunk = BytesMut::new();
             loop {
-                chunk.reserve(CHUNK_BYTES);
+                if chunk.capacity() < MIN_READ_BYTES {
+                    chunk.reserve(CHUNK_BYTES);
+                }
+
                 if input.read_buf(&mut chunk).await? == 0 {
                     return io::Result::<()>::Err(io::Error::other("the server has closed the connection"));
                 } else if chunks.send(Ok(chunk.split())).await.is_err() {
@@ -420,7 +427,7 @@ impl Replication {
             }
         };
         let thread = std::thread::Builder::new().spawn(relay).map_err(network_error)?;
-        Ok(Self { chunks, buffer, feedback, thread: Some(thread) })
+        Ok(Self { chunks, buffer, has_timed_out: false, feedback, thread: Some(thread) })
     }
 
     /// Returns the next event; `None` if nothing arrives within `max_wait`.
@@ -432,16 +439,23 @@ impl Replication {
                     return Err(Error::unavailable("the server is shutting down").with_code("network"));
                 }
                 Some(_) => {}
+                // Even a timeout of zero sleeps until the timer's next tick.
+                None if max_wait.is_zero() && self.is_silent() => return Ok(None),
                 None => {
-                    let Ok(chunk) = catalog.wait(async { timeout(max_wait, self.chunks.recv()).await })?
-                    else {
-                        return Ok(None);
-                    };
+                    let received = catalog.wait(async { timeout(max_wait, self.chunks.recv()).await })?;
+                    self.has_timed_out = received.is_err();
+                    let Ok(chunk) = received else { return Ok(None) };
                     self.buffer
                         .extend_from_slice(&chunk.ok_or_else(unexpected_message)?.map_err(network_error)?);
                 }
             }
         }
+    }
+
+    /// Whether nothing has happened since a wait ended without a chunk. An empty queue alone does not show that: if it
+    /// was full, the socket may have more.
+    fn is_silent(&self) -> bool {
+        self.has_timed_out && self.chunks.is_empty() && !self.chunks.is_closed()
     }
 
     /// Lets the server discard the log up to this LSN, with the next status update. The caller has just checked
@@ -488,6 +502,29 @@ mod tests {
         for setting in ["", "FIRST 1 (db2, bareplane_db3)"] {
             assert!(!names_standby(setting, "bareplane"), "{setting}");
         }
+    }
+
+    #[test]
+    fn a_stream_is_silent_from_a_timeout_until_a_chunk_or_its_end() {
+        let (sender, chunks) = mpsc::channel(1);
+        let mut stream = Replication {
+            chunks,
+            buffer: BytesMut::new(),
+            has_timed_out: false,
+            feedback: Arc::default(),
+            thread: None,
+        };
+        assert!(!stream.is_silent());
+
+        stream.has_timed_out = true;
+        assert!(stream.is_silent());
+
+        sender.try_send(Ok(BytesMut::from("k"))).unwrap();
+        assert!(!stream.is_silent());
+
+        stream.chunks.try_recv().unwrap().unwrap();
+        drop(sender);
+        assert!(!stream.is_silent());
     }
 
     proptest! {
