@@ -138,7 +138,8 @@ impl Client {
             // The connection makes progress only while this thread waits here, not while it reads the body.
             let send_future = stream::send_chunk(&sender, chunk, &mut response_future);
             // There is an outcome already if the server has responded early, or the request has failed.
-            let early_outcome = self.block_on_until(request.progress_deadline(deadline), send_future).transpose();
+            let early_outcome =
+                self.block_on_until(request.progress_deadline(deadline), send_future).transpose();
             if let Some(outcome) = early_outcome {
                 return self.finish(route, request, outcome, deadline);
             }

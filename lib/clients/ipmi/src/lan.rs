@@ -90,8 +90,13 @@ impl<'a> LanSession<'a> {
     /// Sends Get Channel Authentication Capabilities, which needs no session. A response proves that the BMC
     /// is reachable, even if the login then fails.
     fn check_capabilities(&mut self) -> Result<()> {
-        let header =
-            MessageHeader { responder: BMC_ADDRESS, lun: 0, netfn: NETFN_APP, command: GET_CHANNEL_AUTH_CAPABILITIES, sequence: 0 };
+        let header = MessageHeader {
+            responder: BMC_ADDRESS,
+            lun: 0,
+            netfn: NETFN_APP,
+            command: GET_CHANNEL_AUTH_CAPABILITIES,
+            sequence: 0,
+        };
 
         // 0x8e requests the current channel, with the IPMI 2.0 extended data.
         let request = sessionless_packet(&header.encode(&[0x8e, self.options.privilege as u8]));

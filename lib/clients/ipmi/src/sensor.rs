@@ -91,7 +91,12 @@ fn read_sensor(bmc: &mut Bmc, sensor: &Sensor) -> Result<Vec<Metric>> {
     let states = states.iter().take(2).rev().fold(0, |mask, &byte| mask << 8 | u16::from(byte)) & 0x7fff;
     let Some(mut conversion) = sensor.conversion else { return Ok(vec![health_metric(sensor, states)]) };
     if conversion.is_non_linear() {
-        let response = bmc.request_to(sensor.owner, NETFN_SENSOR, GET_SENSOR_READING_FACTORS, &[sensor.number, *raw_reading])?;
+        let response = bmc.request_to(
+            sensor.owner,
+            NETFN_SENSOR,
+            GET_SENSOR_READING_FACTORS,
+            &[sensor.number, *raw_reading],
+        )?;
         let factor_bytes = response.get(1..).and_then(<[u8]>::first_chunk);
         conversion = conversion.with_factors(
             *factor_bytes.ok_or_else(|| Error::protocol("no conversion factors in its answer"))?,

@@ -111,7 +111,8 @@ impl Provider {
         }
 
         let response = self.request_tokens(deadline)?;
-        let is_rotated = !response.refresh_token.is_empty() && response.refresh_token != self.setting(REFRESH_TOKEN);
+        let is_rotated =
+            !response.refresh_token.is_empty() && response.refresh_token != self.setting(REFRESH_TOKEN);
         let previous = self.settings.clone();
         self.settings.insert(ID_TOKEN.to_owned(), response.id_token);
         if is_rotated {

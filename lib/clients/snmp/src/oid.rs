@@ -68,7 +68,9 @@ impl Oid {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.0.len() + 8);
         let (packed_first_arcs, remaining_arcs) = match self.0.as_slice() {
-            [first, second, remaining_arcs @ ..] => (u64::from(*first) * 40 + u64::from(*second), remaining_arcs),
+            [first, second, remaining_arcs @ ..] => {
+                (u64::from(*first) * 40 + u64::from(*second), remaining_arcs)
+            }
             [first] => (u64::from(*first) * 40, &[][..]),
             [] => (0, &[][..]),
         };

@@ -113,10 +113,12 @@ impl Sudo {
             Self::Off => program.to_owned(),
             Self::NoPassword => format!("sudo -n {program}"),
             Self::Password(_) => {
-                let check_password = r#"(IFS= read -r line && printf '%s\n' "$line" | sudo -S -p '' sh -c :)"#;
+                let check_password =
+                    r#"(IFS= read -r line && printf '%s\n' "$line" | sudo -S -p '' sh -c :)"#;
                 let skip_past_empty_line = r#"(while IFS= read -r line && [ -n "$line" ]; do :; done)"#;
                 let root_script = format!("{skip_past_empty_line}; exec {program}");
-                let script = format!("{check_password} && exec sudo -S -p '' sh -c {}", shell_word(&root_script));
+                let script =
+                    format!("{check_password} && exec sudo -S -p '' sh -c {}", shell_word(&root_script));
                 format!("sh -c {}", shell_word(&script))
             }
         }

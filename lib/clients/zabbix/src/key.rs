@@ -122,7 +122,8 @@ impl KeyTemplate {
         for (index, (template, in_quotes)) in self.parameters.iter().enumerate() {
             let parameter_text = template.render(&field);
             item_key.push(if index == 0 { '[' } else { ',' });
-            let parameter = if *in_quotes { quoted(&parameter_text) } else { quote_parameter(&parameter_text) };
+            let parameter =
+                if *in_quotes { quoted(&parameter_text) } else { quote_parameter(&parameter_text) };
             item_key += &parameter.ok_or_else(|| {
                 format!("`{parameter_text}` cannot be part of a key: it needs quotes and ends in a backslash")
             })?;

@@ -79,7 +79,9 @@ impl RejectWriter {
         marker_path.push(".batch");
         // A device or pipe cannot be truncated, so it needs no marker.
         let marker_state = match batch {
-            Some(batch) if file.metadata().is_ok_and(|metadata| metadata.is_file()) => MarkerState::Unread(batch),
+            Some(batch) if file.metadata().is_ok_and(|metadata| metadata.is_file()) => {
+                MarkerState::Unread(batch)
+            }
             _ => MarkerState::Done,
         };
 
@@ -106,9 +108,11 @@ impl RejectWriter {
     fn mark_batch_start(&mut self) -> Result<()> {
         let MarkerState::Unwritten(batch) = &self.marker_state else { return Ok(()) };
 
-        let marker = BatchMarker { version: MARKER_VERSION, batch: batch.to_string(), offset: self.file_length()? };
+        let marker =
+            BatchMarker { version: MARKER_VERSION, batch: batch.to_string(), offset: self.file_length()? };
         let marker_json = serde_json::to_vec(&marker).invalid(&self.context)?;
-        files::replace(&self.marker_path, &marker_json, &files::Attributes::mode(0o600)).context(&self.context)?;
+        files::replace(&self.marker_path, &marker_json, &files::Attributes::mode(0o600))
+            .context(&self.context)?;
         self.marker_state = MarkerState::Done;
         Ok(())
     }

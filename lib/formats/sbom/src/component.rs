@@ -189,8 +189,7 @@ impl DeclaredPackage<'_> {
     /// Reassembles the source package's name and version from Trivy's separate properties.
     fn trivy_source(&self) -> Option<(String, String)> {
         let trivy_property = |name: &str| {
-            self.property(&format!("aquasecurity:trivy:{name}"))
-                .filter(|value| !value.is_empty())
+            self.property(&format!("aquasecurity:trivy:{name}")).filter(|value| !value.is_empty())
         };
         let epoch = trivy_property("SrcEpoch").filter(|epoch| *epoch != "0").map(|epoch| format!("{epoch}:"));
         let release = trivy_property("SrcRelease").map(|release| format!("-{release}"));

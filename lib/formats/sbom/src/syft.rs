@@ -60,8 +60,7 @@ pub(crate) fn matches_format(document: &Value) -> bool {
 pub(crate) fn read(document: Value) -> Result<Bom, Error> {
     let InputDocument { artifacts, source, distro } = serde_json::from_value(document)?;
     let image = if source.metadata.is_object() { &source.metadata } else { &source.target };
-    let non_empty_text =
-        |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
+    let non_empty_text = |value: &Value| value.as_str().filter(|text| !text.is_empty()).map(str::to_owned);
     let layers =
         image["layers"].as_array().into_iter().flatten().filter_map(|layer| non_empty_text(&layer["digest"]));
     let layers: Vec<_> =

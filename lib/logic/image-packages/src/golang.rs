@@ -93,7 +93,8 @@ pub(crate) fn parse_executable(file: &[u8]) -> Option<BuildInfo> {
     }
 
     let is_64_bit = info_bytes[POINTER_SIZE_OFFSET] == 8;
-    let order = if info_bytes[FLAGS_OFFSET] & FLAG_BIG_ENDIAN == 0 { ByteOrder::Little } else { ByteOrder::Big };
+    let order =
+        if info_bytes[FLAGS_OFFSET] & FLAG_BIG_ENDIAN == 0 { ByteOrder::Little } else { ByteOrder::Big };
     let read_pointer = |bytes: &[u8], offset: usize| {
         let word = |offset| u32_at(bytes, offset, order).map(u64::from);
         match (is_64_bit, order) {

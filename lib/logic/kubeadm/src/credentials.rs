@@ -70,10 +70,7 @@ impl Credentials {
             ca_cert_hash: credentials_file.ca_cert_hash,
             token: credentials_file.token.map(|text| text.parse()).transpose()?,
             token_expires: parse_time(credentials_file.token_expires)?,
-            certificate_key: credentials_file
-                .certificate_key
-                .map(|text| text.parse())
-                .transpose()?,
+            certificate_key: credentials_file.certificate_key.map(|text| text.parse()).transpose()?,
             certificate_key_expires: parse_time(credentials_file.certificate_key_expires)?,
         })
     }

@@ -147,9 +147,8 @@ impl Machine {
             .into_iter()
             .chain(self.list_with_extension(ADMIN_UNIT_DIR, "requires"));
         !self.is_masked(unit)
-            && dependency_dirs.any(|directory| {
-                self.read_link(&format!("{ADMIN_UNIT_DIR}/{directory}/{unit}")).is_some()
-            })
+            && dependency_dirs
+                .any(|directory| self.read_link(&format!("{ADMIN_UNIT_DIR}/{directory}/{unit}")).is_some())
     }
 
     pub(crate) fn is_masked(&self, unit: &str) -> bool {

@@ -71,9 +71,9 @@ pub(crate) fn same_tags(live: &Value, desired: &Value) -> bool {
     let live_tags = parse_tags(&live["tags"]);
     let desired_tags = parse_tags(&desired["tags"]);
     dropped_tags(&live_tags, &desired_tags).is_empty()
-        && desired_tags
-            .iter()
-            .all(|(key, value)| live_tags.get(key).map_or(key == CLAIMS_TAG, |live_value| live_value == value))
+        && desired_tags.iter().all(|(key, value)| {
+            live_tags.get(key).map_or(key == CLAIMS_TAG, |live_value| live_value == value)
+        })
 }
 
 /// Returns an object without the fields that update requests do not take: ARN, name and tags.

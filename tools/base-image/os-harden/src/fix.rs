@@ -109,19 +109,13 @@ fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
             set_key(tree, &key, &requirement)?;
         }
         Remedy::Word { path, word, with: line_filter } => {
-            tree.edit(path, 0o644, |text| {
-                edit::remove_word(text, word, line_filter.as_deref())
-            })?;
+            tree.edit(path, 0o644, |text| edit::remove_word(text, word, line_filter.as_deref()))?;
         }
         Remedy::Mount { path, options } => {
-            tree.edit("/etc/fstab", 0o644, |text| {
-                edit::add_mount_options(text, path, options)
-            })?;
+            tree.edit("/etc/fstab", 0o644, |text| edit::add_mount_options(text, path, options))?;
         }
         Remedy::Lock { name } => {
-            tree.edit("/etc/shadow", 0o640, |text| {
-                accounts::lock_empty_password(text, name)
-            })?;
+            tree.edit("/etc/shadow", 0o640, |text| accounts::lock_empty_password(text, name))?;
         }
     }
 
@@ -148,9 +142,7 @@ fn set_parameter(tree: &mut StagedSystem, key: &str, requirement: &Requirement) 
     loop {
         let parameters = SysctlParameters::read(tree)?;
         let mut assignments = parameters.effective_assignments(key).into_iter();
-        match assignments
-            .find(|line| !line.value.as_ref().is_some_and(|value| requirement.accepts(value)))
-        {
+        match assignments.find(|line| !line.value.as_ref().is_some_and(|value| requirement.accepts(value))) {
             Some(line) if line.file != SYSCTL_DROP_IN => {
                 tree.edit(&line.file, 0o644, |text| edit::comment_out(text, line.line))?;
             }

@@ -19,9 +19,8 @@ const DIGEST_KEYS: [&str; 5] = ["digest", "sha", "sha256", "imageDigest", "image
 const SHA256_HEX_DIGITS: usize = 64;
 
 pub(crate) fn images<'n>(values: &ResolvedDocument<'n>) -> Vec<Image<'n>> {
-    let global_registry = values
-        .get_path(values.root, &["global"])
-        .and_then(|global| values.get_str(global, "imageRegistry"));
+    let global_registry =
+        values.get_path(values.root, &["global"]).and_then(|global| values.get_str(global, "imageRegistry"));
     let mut images = Vec::new();
     let mut search = ImageSearch { values, global_registry, images: &mut images };
     search.visit(values.root, None, "", false);
@@ -83,7 +82,8 @@ impl<'n> ImageSearch<'_, 'n> {
         // Ignore a short `sha`: it may be a commit hash. Of several keys, prefer the first that has a value.
         let digest = digests
             .filter(|digest| {
-                digest.key == "digest" || get_text(digest.key).is_none_or(|text| text.len() >= SHA256_HEX_DIGITS)
+                digest.key == "digest"
+                    || get_text(digest.key).is_none_or(|text| text.len() >= SHA256_HEX_DIGITS)
             })
             .min_by_key(|digest| get_text(digest.key).is_none());
         // `repository` and `name` have other uses too, so they count only next to other keys of an image.

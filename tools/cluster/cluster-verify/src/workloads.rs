@@ -106,8 +106,11 @@ fn judge(lists: impl Lists, max_backup_age: Option<Duration>, clock: Clock) -> V
 
     // A budget that lacks pods only repeats the finding of their workload.
     let check_budget = |budget: &Object<_>| {
-        let severity =
-            if troubled_namespaces.contains(&budget.metadata.namespace) { Severity::Info } else { Severity::Medium };
+        let severity = if troubled_namespaces.contains(&budget.metadata.namespace) {
+            Severity::Info
+        } else {
+            Severity::Medium
+        };
         objects::check_budget(budget).map(|finding| Finding { severity, ..finding })
     };
 

@@ -365,8 +365,9 @@ impl Planner<'_> {
             {
                 plan.has_new_images |= name.starts_with("image ");
                 // The documents may follow a directory that was mounted by hand.
-                let is_same_etcd_data =
-                    keeps_etcd_data && source == Source::Etcd && matches!(name, "--data-dir" | "volume etcd-data");
+                let is_same_etcd_data = keeps_etcd_data
+                    && source == Source::Etcd
+                    && matches!(name, "--data-dir" | "volume etcd-data");
                 if !is_same_etcd_data {
                     self.check_setting(source, (name, before, after), refusals);
                     self.check_load(source, (name, before, after), refusals)?;

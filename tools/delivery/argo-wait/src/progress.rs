@@ -128,11 +128,7 @@ fn outdated_status(app: &Application) -> Option<&'static str> {
         hydration.is_some_and(|hydration| app.status.sync.revisions().contains(&hydration.hydrated_commit));
     // With a staging branch, Argo CD reads the hydrated commit only once someone has promoted it.
     let awaits_comparison = !is_compared && hydrator.hydrate_to.is_none();
-    if !is_hydrated || awaits_comparison {
-        Some("the hydrated commit has not arrived yet")
-    } else {
-        None
-    }
+    if !is_hydrated || awaits_comparison { Some("the hydrated commit has not arrived yet") } else { None }
 }
 
 pub(crate) fn is_commit(text: &str) -> bool {

@@ -115,8 +115,7 @@ impl Pipeline {
     ) -> LoopVerdict {
         // The fields are the commit's time, the hash of the files, the hash of the command, and the repeats.
         let mut log_fields = log.split_whitespace();
-        let commit_unix_secs =
-            log_fields.next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
+        let commit_unix_secs = log_fields.next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
         let age = now
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default()

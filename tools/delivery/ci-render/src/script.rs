@@ -41,7 +41,8 @@ impl Script {
             for character in item.chars().chain(['\n']) {
                 command.push(character);
                 offset += 1;
-                let group_start = separators.peek().and_then(|next| conditional_start(next, &parsed.pipelines));
+                let group_start =
+                    separators.peek().and_then(|next| conditional_start(next, &parsed.pipelines));
                 if group_start == Some(offset) {
                     command += " {";
                 }

@@ -86,9 +86,8 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             file.seek(SeekFrom::Start(0)).unavailable("rereading standard input")?;
         }
 
-        let attempt_deadline = args
-            .attempt_timeout
-            .map_or(deadline, |timeout| deadline.min(Instant::now() + *timeout));
+        let attempt_deadline =
+            args.attempt_timeout.map_or(deadline, |timeout| deadline.min(Instant::now() + *timeout));
         let (outcome, output) = Attempt {
             command: &args.command,
             stdin_file: stdin_file.as_ref(),

@@ -184,7 +184,8 @@ pub(crate) fn is_known_only_to_buildah(name: &str, reference: &Reference) -> boo
 
     let mut query = Command::new("buildah");
     query.args(["images", "--quiet"]).arg(format!("localhost/{name}"));
-    process::run(&mut query, &RunOptions::with_timeout(QUERY_TIMEOUT)).is_ok_and(|output| output.exit.success())
+    process::run(&mut query, &RunOptions::with_timeout(QUERY_TIMEOUT))
+        .is_ok_and(|output| output.exit.success())
 }
 
 /// Returns a file of buildah's that redirects pulls or demands signatures. Only buildah obeys it.

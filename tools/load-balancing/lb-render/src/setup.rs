@@ -260,7 +260,12 @@ impl BalancerSetup {
         let detection = if self.watch {
             Detection::Watch { interval_ms, timeout_ms, fall }
         } else {
-            Detection::Script { interval_ms: interval_s * 1000, timeout_ms: SCRIPT_TIMEOUT_MS, fall, weighted: false }
+            Detection::Script {
+                interval_ms: interval_s * 1000,
+                timeout_ms: SCRIPT_TIMEOUT_MS,
+                fall,
+                weighted: false,
+            }
         };
         Timing {
             version: VrrpVersion::V3,

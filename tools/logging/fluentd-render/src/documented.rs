@@ -201,9 +201,7 @@ fn renders_only_documented_fluent_bit_options() {
                 FLUENT_BIT_OPTIONS.iter().find(|(section, _)| *section == name).unwrap();
             for (option, _) in entries(node) {
                 assert!(
-                    documented_options
-                        .split_whitespace()
-                        .any(|documented| documented == option),
+                    documented_options.split_whitespace().any(|documented| documented == option),
                     "{name}: {option}"
                 );
             }

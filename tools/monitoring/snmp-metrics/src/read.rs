@@ -86,7 +86,8 @@ fn matching_profiles<'a>(agent: &mut Agent, profiles: &'a [Profile]) -> Result<V
         .iter()
         .zip(next_bindings)
         .filter(|(subtree, next)| {
-            next.as_ref().is_ok_and(|next| next.value.is_present() && next.oid.strip_prefix(subtree).is_some())
+            next.as_ref()
+                .is_ok_and(|next| next.value.is_present() && next.oid.strip_prefix(subtree).is_some())
         })
         .map(|(subtree, _)| subtree)
         .collect();
@@ -110,7 +111,10 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
 
         for (oid, is_optional) in &columns {
             let is_present = rows.values().any(|cells| cells.contains_key(oid));
-            if !is_optional && !is_present && !failed_columns.iter().any(|(failed_oid, ..)| failed_oid == *oid) {
+            if !is_optional
+                && !is_present
+                && !failed_columns.iter().any(|(failed_oid, ..)| failed_oid == *oid)
+            {
                 let reason =
                     format!("no such value, but the profile {} names it for {}", profile.name, group.name);
                 failed_columns.push(((*oid).clone(), "absent", reason));

@@ -258,7 +258,9 @@ impl Pair<'_> {
                 .pass_if(&target, outcome.is_equal)
                 .with_current(outcome.copy)
                 .with_expected(outcome.source),
-            Err(error) if error.status() == PERMANENT_ERROR_STATUS => EQUAL.unknown(&target, &error.to_string()),
+            Err(error) if error.status() == PERMANENT_ERROR_STATUS => {
+                EQUAL.unknown(&target, &error.to_string())
+            }
             Err(error) => return Err(error),
         };
 

@@ -55,7 +55,9 @@ impl Comparer<'_> {
         for (sink, topic) in selected {
             let target = format!("{}/{topic}", sink.name());
             findings.push(match self.compare_store(sink, topic, &target) {
-                Err(error) if error.status() == PERMANENT_ERROR_STATUS => STORE.unknown(&target, &error.to_string()),
+                Err(error) if error.status() == PERMANENT_ERROR_STATUS => {
+                    STORE.unknown(&target, &error.to_string())
+                }
                 result => result?,
             });
         }

@@ -369,7 +369,8 @@ impl<'a> Loader<'a> {
     fn decode<'l>(&mut self, line: &Line<'l>) -> cli::Result<Decoded<'l>> {
         let is_envelope = message::change::is_change(line.bytes);
         let takes_any = !is_envelope && self.merges_plain_row(line)?;
-        let decoded = if takes_any { self.decoder.decode_any(line.bytes) } else { self.decoder.decode(line.bytes) };
+        let decoded =
+            if takes_any { self.decoder.decode_any(line.bytes) } else { self.decoder.decode(line.bytes) };
         let event = match decoded {
             Ok(Some(event)) => event,
             Ok(None) => return Ok(Decoded::Plain),

@@ -355,7 +355,7 @@ mod tests {
     fn a_checkpoint_opens_after_the_window_at_the_end_of_its_file_has_closed() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("cp.spool");
-        std::fs::write(&path, [7; 20_000]).unwrap();
+        std::fs::write(&path, vec![7; 20_000]).unwrap();
         let end_sha256 = checkpoint::sha256_before(&File::open(&path).unwrap(), 20_000).unwrap();
         let index = SpillIndex { end: 20_000, windows: [(5, vec![(0, 1000)])].into(), end_sha256 };
 

@@ -333,8 +333,8 @@ impl ChangeLog for Binlog {
         let mut bytes = 0;
         let progress = loop {
             let is_between_transactions = self.log.is_resumable();
-            let is_at_end =
-                is_between_transactions && self.end.as_ref().is_none_or(|end| self.log.position.has_reached(end));
+            let is_at_end = is_between_transactions
+                && self.end.as_ref().is_none_or(|end| self.log.position.has_reached(end));
             if has_reports && is_between_transactions {
                 if tables.values_mut().any(Followed::needs_pause) {
                     return Ok(Progress::Committed);
@@ -347,7 +347,8 @@ impl ChangeLog for Binlog {
             }
 
             // A transaction that the last read left unfinished is handed over as soon as it is complete.
-            let should_pause = is_between_transactions && (was_partial || started_at.elapsed() >= MAX_READ_TIME);
+            let should_pause =
+                is_between_transactions && (was_partial || started_at.elapsed() >= MAX_READ_TIME);
             if bytes >= MAX_BATCH_BYTES || should_pause {
                 break match is_between_transactions {
                     true if is_at_end && self.end.is_some() => Progress::CaughtUp,

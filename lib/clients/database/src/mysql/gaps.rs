@@ -128,8 +128,11 @@ fn filter_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result
         return Ok(Vec::new());
     }
 
-    let setting =
-        if do_db.is_empty() { format!("binlog-ignore-db={ignore_db}") } else { format!("binlog-do-db={do_db}") };
+    let setting = if do_db.is_empty() {
+        format!("binlog-ignore-db={ignore_db}")
+    } else {
+        format!("binlog-do-db={do_db}")
+    };
 
     if !do_db.is_empty() && !lists_schema(&do_db) || lists_schema(&ignore_db) {
         let message = format!("the server excludes the database {schema} from its log ({setting})");

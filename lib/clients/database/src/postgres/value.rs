@@ -117,7 +117,9 @@ pub(crate) fn write(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) {
     match json_type {
         JsonType::Bool => out.extend_from_slice(if text == b"t" { b"true" } else { b"false" }),
         JsonType::Number => match text {
-            [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..] if text.len() < MIN_CHECKED_NUMBER_BYTES || is_readable(text) => {
+            [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..]
+                if text.len() < MIN_CHECKED_NUMBER_BYTES || is_readable(text) =>
+            {
                 out.extend_from_slice(text);
             }
             _ => json::write_text_or_bytes(text, out),

@@ -178,10 +178,14 @@ impl UserSession {
                 }
                 return Ok(Incoming::Resync);
             }
-            Some(UNSUPPORTED_SEC_LEVELS) => auth_error(format!("it requires another security level for {user}"))
-                .hint("the user may have no password there, or only one for signing"),
+            Some(UNSUPPORTED_SEC_LEVELS) => {
+                auth_error(format!("it requires another security level for {user}"))
+                    .hint("the user may have no password there, or only one for signing")
+            }
             Some(UNKNOWN_USER_NAMES) => auth_error(format!("it has no user {user}")),
-            Some(WRONG_DIGESTS) => auth_error(format!("wrong password of {user}, or another algorithm than --auth")),
+            Some(WRONG_DIGESTS) => {
+                auth_error(format!("wrong password of {user}, or another algorithm than --auth"))
+            }
             Some(DECRYPTION_ERRORS) => {
                 auth_error("wrong --privacy-password, or another algorithm than --privacy".to_owned())
             }

@@ -56,8 +56,7 @@ impl Validator<'_> {
                 let message = format!("{vip} is the own address of {}", host.name);
                 self.report_with_hint(&path, message, "choose an address that no machine has");
             }
-            let has_bmc_at_vip =
-                |host: &&Host| host.bmc.as_ref().is_some_and(|bmc| bmc.address == vip);
+            let has_bmc_at_vip = |host: &&Host| host.bmc.as_ref().is_some_and(|bmc| bmc.address == vip);
             if let Some(host) = self.platform.hosts.iter().find(has_bmc_at_vip) {
                 self.report(&path, format!("{vip} is the address of the BMC of {}", host.name));
             }

@@ -123,9 +123,8 @@ impl Ping {
     pub fn new(hello: &Hello, host: &str, salt: &str, key: &str, login: Option<&Login>) -> Self {
         let key_digest = sha512_hex(&[salt.as_bytes(), host.as_bytes(), &hello.nonce, key.as_bytes()]);
         let login = login.filter(|_| hello.offers_login());
-        let password_digest = login.map(|Login { user, password }| {
-            sha512_hex(&[&hello.salt, user.as_bytes(), password.as_bytes()])
-        });
+        let password_digest = login
+            .map(|Login { user, password }| sha512_hex(&[&hello.salt, user.as_bytes(), password.as_bytes()]));
 
         Self {
             host: host.to_owned(),

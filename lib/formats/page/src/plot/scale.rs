@@ -240,9 +240,7 @@ pub(crate) fn time_ticks(start: f64, end: f64, max_ticks: usize) -> Vec<Tick> {
     // Months are counted from January of the year 0.
     let first_month = start_timestamp[..4].parse::<i64>().unwrap_or(1970) * 12 / step_months * step_months;
     for month in (first_month..first_month + 12 * 10_000).step_by(usize::try_from(step_months).unwrap_or(1)) {
-        let Some(days) =
-            time::parse_days(&format!("{:04}-{:02}-01", month / 12, month % 12 + 1))
-        else {
+        let Some(days) = time::parse_days(&format!("{:04}-{:02}-01", month / 12, month % 12 + 1)) else {
             break;
         };
         let tick_time = i64::from(days) * time::MICROS_PER_DAY;

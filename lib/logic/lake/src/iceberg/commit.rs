@@ -90,7 +90,9 @@ impl Table {
                 Ok(None) => {
                     FailureReason::unavailable("conflict", "other writers keep changing the table").into()
                 }
-                Err(error) if error.kind() == FaultKind::Unavailable && failures < MAX_UNAVAILABLE_RETRIES => {
+                Err(error)
+                    if error.kind() == FaultKind::Unavailable && failures < MAX_UNAVAILABLE_RETRIES =>
+                {
                     failures += 1;
                     error
                 }

@@ -31,16 +31,14 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
         return Ok(vec![Outcome::not_applicable(format!("no {}", rule.paths.join(" or ")))]);
     }
 
-    let user_name = |id: u32| accounts.users.iter().find(|user| user.uid == id).map(|user| user.name.as_str());
+    let user_name =
+        |id: u32| accounts.users.iter().find(|user| user.uid == id).map(|user| user.name.as_str());
     let group_name =
         |id: u32| accounts.groups.iter().find(|group| group.gid == id).map(|group| group.name.as_str());
 
     // A group that does not exist on this system cannot own a file.
-    let groups: Vec<_> = rule
-        .groups
-        .iter()
-        .filter(|name| accounts.groups.iter().any(|group| group.name == **name))
-        .collect();
+    let groups: Vec<_> =
+        rule.groups.iter().filter(|name| accounts.groups.iter().any(|group| group.name == **name)).collect();
 
     let has_real_owners = facts.has_real_owners();
     let mut outcomes = Vec::new();

@@ -61,8 +61,11 @@ impl AccessChange {
         let inner_reader = || {
             let closes_directory =
                 matches!(node.kind, NodeKind::Directory) && node.mode & 0o001 != 0 && self.mode & 0o001 == 0;
-            let names =
-                facts.system.list_directory(resolved).into_iter().filter(|_| closes_directory && rule.owner.is_some());
+            let names = facts
+                .system
+                .list_directory(resolved)
+                .into_iter()
+                .filter(|_| closes_directory && rule.owner.is_some());
             names.filter_map(|name| facts.system.find(&format!("{resolved}/{name}"))).find_map(|(_, file)| {
                 let new_group = self.group.as_ref().or(group(node.owner.1));
                 user(file.owner.0)

@@ -149,9 +149,13 @@ fn check_schedule(CronJob { metadata, spec, status }: &CronJob, clock: Clock) ->
             &target,
             "it has not been started, although its schedule was due",
         )),
-        (_, false) if spec.concurrency_policy != "Forbid" && since_success > since_scheduled + max_delay => Some(
-            warning(CRON_JOB_OVERDUE.check, &target, "it is started again and again, but no run succeeds"),
-        ),
+        (_, false) if spec.concurrency_policy != "Forbid" && since_success > since_scheduled + max_delay => {
+            Some(warning(
+                CRON_JOB_OVERDUE.check,
+                &target,
+                "it is started again and again, but no run succeeds",
+            ))
+        }
         _ => None,
     }
 }

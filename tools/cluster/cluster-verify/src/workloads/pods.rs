@@ -366,7 +366,9 @@ impl PodIndex {
             _ if is_down => Symptom::Crashing,
             // The present run has not yet lasted much longer than the last one, so it may end in the same way.
             Some((run_time, since_end))
-                if may_repeat && RUNS_BETWEEN_KILLS.contains(&run_time) && since_end < run_time + GRACE / 2 =>
+                if may_repeat
+                    && RUNS_BETWEEN_KILLS.contains(&run_time)
+                    && since_end < run_time + GRACE / 2 =>
             {
                 Symptom::Killed
             }

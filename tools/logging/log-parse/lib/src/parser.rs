@@ -411,11 +411,8 @@ impl LogParser {
         if let Some(fields) = RuleMatch::find(rules, line) {
             return fields.write(line, clock, out);
         }
-        let json = if line.starts_with('{') {
-            self.json_parser.parse(line, shape_cache, clock, out)
-        } else {
-            None
-        };
+        let json =
+            if line.starts_with('{') { self.json_parser.parse(line, shape_cache, clock, out) } else { None };
         json.unwrap_or_else(|| formats::parse(line, &self.clock, out))
     }
 

@@ -95,7 +95,9 @@ impl Continuity {
                 )
             }
             // A new table that follows its source must not miss earlier batches.
-            (None, Some(batch)) if follows_source && may_have_earlier_rows() => batch.check_follows(0, context),
+            (None, Some(batch)) if follows_source && may_have_earlier_rows() => {
+                batch.check_follows(0, context)
+            }
             (None, Some(batch)) if is_from_database && batch.previous_number() > 0 => {
                 let message = format!(
                     "{context}: the table is new, and gets only the rows from batch {} on",

@@ -225,8 +225,7 @@ struct Report<'a> {
 impl Report<'_> {
     /// Adds a finding for a rule that is violated on `line`, or by the whole file if `line` is `None`.
     fn add_finding(&mut self, rule: &Rule, line: Option<u32>, current: impl Into<String>) {
-        let non_empty =
-            |text: &str| if text.is_empty() { None } else { Some(text.to_owned()) };
+        let non_empty = |text: &str| if text.is_empty() { None } else { Some(text.to_owned()) };
         self.findings.push(Finding {
             tool: self.tool.into(),
             target: self.file.into(),

@@ -100,8 +100,8 @@ impl Probe {
                 Some(host.probe_url(target, ProbeResult::Fails(max_time_ms)))
             }
             "ha-vipcheck" => {
-                let timeout_ms =
-                    option_value(program_args, &["--timeout"], NO_SHORT_OPTION).map_or(Some(800), parse_duration_ms);
+                let timeout_ms = option_value(program_args, &["--timeout"], NO_SHORT_OPTION)
+                    .map_or(Some(800), parse_duration_ms);
                 let tolerates_api_down = has_argument("--fallback-url")
                     || option_value(program_args, &["--api-down-is"], NO_SHORT_OPTION) == Some("ok");
                 let unless_tolerated =
