@@ -2,7 +2,6 @@
 
 import argparse
 import importlib
-import os
 import pkgutil
 import random
 import sys
@@ -15,14 +14,11 @@ from .entry import ENTRIES, FACTOR, Entry
 from .row import Row, table
 from .trial import ROOT, Cost, Failure, Trial
 
-#: These build, test or show the project. All other scripts are flows that users run.
-SCRIPTS_FOR_DEVELOPERS = {"deb", "demo", "image", "install", "release", "sandbox", "screenshot", "test"}
-
 
 def product_commands() -> set[str]:
     programs = {manifest.parent.name for manifest in ROOT.glob("tools/*/*/Cargo.toml")}
-    scripts = {path.name for path in (ROOT / "scripts").iterdir() if path.is_file() and os.access(path, os.X_OK)}
-    return programs | (scripts - SCRIPTS_FOR_DEVELOPERS)
+    flow_lines = (ROOT / "scripts/flows").read_text().splitlines()
+    return programs | {line.split()[0] for line in flow_lines if not line.startswith("#")}
 
 
 def cost_of(entry: Entry, size: int, seed: int) -> Cost:

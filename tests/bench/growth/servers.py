@@ -59,7 +59,7 @@ def from_kit(parts: str, start: str, result: str, stop: str) -> str:
     """
     parent = tempfile.mkdtemp()
     script = f"""
-        chmod 755 "$2" && WORK=$2 DIR=$2/server && . "$1/tests/kit.sh" && uses {parts} || exit
+        chmod 755 "$2" && WORK=$2 DIR=$2/server && . "$1/tests/kit.sh" && uses oracles {parts} || exit
         {{ {start}; }} >"$2/start.log" 2>&1 </dev/null || {{ tail -n 5 "$2/start.log" >&2; exit 1; }}
         echo "{result}"
         read -r

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from ..entry import entry
-from ..trial import ROOT, Trial
+from ..trial import Trial
 from .documents import platform
 from .simulated_hardware import machine_uuid, platform_with_bmcs, serve_machines
 
@@ -27,9 +27,7 @@ def install_programs(trial: Trial, scripts: dict[str, str]) -> None:
     for name, script in scripts.items():
         trial.write(f"bin/{name}", f"#!/bin/sh\n{script}\n").chmod(0o755)
 
-    # scripts/install must not hide the system's install.
-    directories = [directory for directory in os.get_exec_path(trial.environment) if directory != str(ROOT / "scripts")]
-    trial.environment["PATH"] = os.pathsep.join([str(trial.directory / "bin"), *directories])
+    trial.environment["PATH"] = os.pathsep.join([str(trial.directory / "bin"), *os.get_exec_path(trial.environment)])
 
 
 def make_installable(trial: Trial, document: dict[str, Any]) -> Path:
