@@ -17,7 +17,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 const SPOOL_CONTEXT: &str = "keeping rows for --into";
 
 /// The output of a source that follows a log. Each `state` argument is the content of the state file from which
-/// the source would resume after the rows written so far.
+/// the source would resume after the rows written so far. With `--into`, rows wait in a spool on disk, which delivers
+/// them in batches to the commands of that option.
 ///
 /// The source calls [`Sink::write`] for its rows, and [`Sink::finish`] at the end. In between, it offers its state
 /// to two methods: [`Sink::checkpoint`] saves it only with `--into`, and [`Sink::flush`] only without.
@@ -58,13 +59,13 @@ impl<'a> Sink<'a> {
         self.spool.as_ref().is_none_or(Spool::has_capacity)
     }
 
-    /// Whether the source should go on reading the input that is already there. After the commands have failed, it
-    /// does so until the spool is full, and the next run delivers those rows.
+    /// Whether the source should go on reading the input that is already there. This stays true after
+    /// [`Sink::has_failed`] while the spool has room, since the next run delivers those rows.
     pub fn is_open(&self) -> bool {
         !self.out.is_closed() && (!self.has_failed() || self.has_capacity())
     }
 
-    /// Whether the commands get no more rows in this run, so that the source should not wait for further input.
+    /// Whether the commands of `--into` get no more rows in this run, so that the source should not wait for further input.
     pub fn has_failed(&self) -> bool {
         self.spool.as_ref().is_some_and(|spool| !spool.is_open())
     }
@@ -133,9 +134,14 @@ impl<'a> Sink<'a> {
 
     /// Records the state in the spool as a point at which a batch can end, and ends one that is due.
     pub fn checkpoint(&mut self, state: &impl Serialize) -> Result<()> {
-        let Some(spool) = self.spool.as_mut().filter(|spool| !spool.is_disk_full()) else { return Ok(()) };
-        let result =
-            if self.dirty_since.take().is_some() { spool.mark(state) } else { spool.seal_if_due(state) };
+        let Some(spool) = &mut self.spool else { return Ok(()) };
+        if spool.is_disk_full() {
+            return Ok(());
+        }
+
+        // `mark` also seals a batch that is due. An unchanged state needs no new mark.
+        let has_changed = self.dirty_since.take().is_some();
+        let result = if has_changed { spool.mark(state) } else { spool.seal_if_due(state) };
         result.map(drop).context(SPOOL_CONTEXT)
     }
 

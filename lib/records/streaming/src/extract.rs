@@ -56,7 +56,7 @@ pub struct Checkpoint {
     pub bookmark: Option<Bookmark>,
 }
 
-/// A cursor value that may be passed once some transactions have ended.
+/// Rows that are held back, because a transaction that is still open could commit a row before them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct HeldRows {
@@ -149,7 +149,8 @@ pub struct LogPosition {
     /// The names of the table and its partitions, with their IDs in the catalog.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tables: BTreeMap<String, String>,
-    /// The versions of the partitions' attachments and files. A partition with another one may have been outside the log.
+    /// The catalog's version of each partition's attachment and storage, by a name for it. If a version changes, the
+    /// partition was attached again or rewritten, so the log may lack some of its changes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub versions: BTreeMap<String, String>,
     /// Columns whose large values the log omits if an update does not change them, and about which a warning

@@ -35,8 +35,8 @@ fn usage(term: &Pattern, trail: &Trail) -> Usage {
     }
 }
 
-/// Returns the parts of a pattern that `CloudTrail` may not record, or the entire pattern if it cannot be
-/// split.
+/// Returns the actions of a pattern that may be in use although `CloudTrail` has no event for them: those that it never
+/// records, and those that a recorded call may have needed. If they cannot be listed exactly, returns the pattern itself.
 fn unrecorded_actions(term: &Pattern, trail: &Trail) -> Vec<String> {
     if has_data_action_name(&term.text) || term.text.contains("${") {
         return vec![term.text.clone()];
@@ -124,25 +124,26 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
 
         let mut retained_actions = Vec::new();
         for term in &statement.actions.patterns {
-            let mut unverifiable_actions = unrecorded_actions(term, trail);
+            // Of a term, the policy keeps what the events show, and what they cannot show.
+            let mut unrecorded = unrecorded_actions(term, trail);
             if let Usage::Used(used) = usage(term, trail) {
                 if used[0].eq_ignore_ascii_case(&term.text) {
                     retained_actions.push(term.text.clone());
                     continue;
                 }
-                let recorded_actions = used.into_iter().filter(|name| {
-                    !unverifiable_actions.iter().any(|action| pattern::matches_action(action, name))
-                });
+                let recorded_actions = used
+                    .into_iter()
+                    .filter(|name| !unrecorded.iter().any(|action| pattern::matches_action(action, name)));
                 retained_actions.extend(recorded_actions.collect::<Vec<_>>());
             }
 
-            // The term is removed, or replaced by narrower ones, unless all of it is kept as unverifiable.
-            if unverifiable_actions != [term.text.clone()] {
+            // The term is removed, or replaced by narrower ones, unless all of it is kept as unrecorded.
+            if unrecorded != [term.text.clone()] {
                 removed_actions.push(term.text.clone());
             }
 
-            unverified_actions.extend(unverifiable_actions.iter().cloned());
-            retained_actions.append(&mut unverifiable_actions);
+            unverified_actions.extend(unrecorded.iter().cloned());
+            retained_actions.append(&mut unrecorded);
         }
 
         retained_actions.sort_unstable();

@@ -27,9 +27,10 @@ pub(crate) enum OnChange {
 pub(crate) struct ChangeReader {
     /// For each side of a join, selects the fields in a row, with the slots that they have in a line.
     pub(crate) row_selectors: [FieldSelector; 2],
-    /// For each side, the slots of `op` and `payload.op`, and of `__op` and `__deleted` in flattened changes.
+    /// For each side, the slots of `op` and `payload.op`, and of `__op` and `__deleted`. The last two mark a flattened
+    /// change: a plain row, to which Debezium has added the kind of change.
     pub(crate) op_slots: [[usize; 4]; 2],
-    /// Whether flattened changes count as rows, since the job tells their kinds apart.
+    /// Whether flattened changes count as plain rows. They do if the job reads `__op` or `__deleted` itself.
     pub(crate) keeps_flattened: bool,
 }
 
@@ -57,17 +58,18 @@ impl ChangeReader {
             && self.has_op(side, values)
     }
 
+    /// Whether the line names a kind of change. A flattened insert does not count, since it can be read as a plain row.
     #[inline(never)]
     fn has_op(&self, side: usize, values: &[Value]) -> bool {
         let [op, wrapped_op, flattened_op, deleted] = self.op_slots[side].map(|slot| values[slot]);
-        let is_flattened = || {
+        let is_flattened_update_or_delete = || {
             flattened_op.text().is_some_and(|op| op == "u" || op == "d")
                 || deleted == Value::Bool(true)
                 || deleted.text().is_some_and(|flag| flag == "true")
         };
         matches!(op, Value::Text(_))
             || matches!(wrapped_op, Value::Text(_))
-            || !self.keeps_flattened && is_flattened()
+            || !self.keeps_flattened && is_flattened_update_or_delete()
     }
 
     /// Replaces the values of a line by those that its row has.

@@ -66,7 +66,8 @@ pub(super) fn choose(
         return Err(Refusal::UnreachableNode(node.clone()));
     }
 
-    // A copy gets the output as a file, on which no workload is about to start.
+    // The output of a backup command, such as a database's dump, must be loaded by a restore command before the
+    // workload starts. A copy has no workload, so it just gets the output as a file.
     if backup.content == Content::Output && !state.has_restore_command && request.copy.is_none() {
         return Err(Refusal::NoRestoreCommand);
     }

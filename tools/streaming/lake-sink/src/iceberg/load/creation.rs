@@ -67,7 +67,8 @@ impl Loader<'_> {
         let has_columns = |names: &[&str]| names.iter().all(|name| schema.field_named(name).is_some());
         let mut key = key;
         let mut partitioning = &state.partitioning[..];
-        if state.plan.has_marks && job.topic.is_none() && matches!(state.phase, Phase::Following) {
+        let messages_name_their_topic = job.topic.is_none();
+        if state.plan.has_marks && messages_name_their_topic && matches!(state.phase, Phase::Following) {
             let own_key =
                 schema.identifier_field_ids.iter().filter_map(|id| Some(schema.field(*id)?.name.clone()));
             let own_key: Vec<_> = own_key.collect();
@@ -81,6 +82,8 @@ impl Loader<'_> {
         }
 
         let mut writer = TableWriter::new(table, key, partitioning, job.roll.size.bytes).context(&context)?;
+
+        // The table also remembers its levels, so that it can lose them when the document no longer has any.
         let follows_document = job.step.is_some() && matches!(state.phase, Phase::Following);
         if !partitioning.is_empty() || follows_document && state.partitioning.is_empty() {
             writer.set_partitioning(partitioning).context(&context)?;
@@ -89,6 +92,7 @@ impl Loader<'_> {
             writer.allow_null_keys();
         }
 
+        // A batch can be delivered twice. Its rows keep their offsets, by which the table recognizes them.
         if self.is_appending && cli::BatchId::current()?.is_none() {
             writer.set_appending();
         }
@@ -112,7 +116,13 @@ impl Loader<'_> {
 
         let is_inside_batch = self.run.batch.is_some() && state.pending_rows > 0;
         let stores_changes = state.writer.as_ref().is_some_and(TopicWriter::stores_changes);
-        if is_inside_batch || stores_changes || !state.plan.is_keyed && !is_change(row.value) {
+        // A new key needs a commit, which would split a batch. A table that keeps changes as rows has no key.
+        if is_inside_batch || stores_changes {
+            return Ok(());
+        }
+
+        let needs_key = state.plan.is_keyed || is_change(row.value);
+        if !needs_key {
             return Ok(());
         }
 
@@ -176,7 +186,8 @@ impl Loader<'_> {
         self.run.declared_key(&state.name).unwrap_or_default().to_vec()
     }
 
-    /// Creates the table for a sample. Returns false if its rows show no column.
+    /// Creates the table for a sample. Returns false if its rows show no column, and fails if one of them changes an
+    /// earlier row although there is no key.
     fn open_new_table(&mut self, index: usize, sample: &SampleRows) -> cli::Result<bool> {
         let job = self.run.job;
         let state = &self.topics[index];
@@ -224,6 +235,7 @@ impl Loader<'_> {
         let has_key = !self.key_for(&self.topics[index], sample).is_empty();
         for (partition, row) in sample.iter() {
             let outcome = match Decoder::default().decode(&row.origin.bytes()) {
+                // A delete or a tombstone has nothing to remove yet.
                 Ok(Some(_)) if !self.keeps_changes && (has_key || is_change(row.value)) => Outcome::Skipped,
                 Err(error) => invalid(error),
                 _ => match ndjson::for_each_field(row.value, |_, _| ()) {
