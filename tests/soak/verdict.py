@@ -14,7 +14,7 @@ from pathlib import Path
 
 from timetable import RECOVERY_SECONDS, Fault, alarm_seconds
 
-# The target of BENCHMARKS.md for the loss of a host. Other faults may fail no request.
+# The benchmarks' target for the loss of a host. Other faults may fail no request.
 MAX_FAILED_REQUESTS = {"cable": 3, "power": 3}
 # A line is in a pipe or a socket for a moment before it is on a disk.
 UNWRITTEN_SECONDS = 2
