@@ -8,10 +8,11 @@ need_gitlab_schema || skip "GitLab's schema is missing"
 requires sqlite3 systemd-analyze python3 jq
 EXAMPLES=$ROOT/tests/fixtures/examples
 
-# recipe NAME: prints the recipe, with its paths redirected to this test's directories.
+# recipe NAME: prints the recipe, with its paths redirected to this test's directories. Only an installation
+# has the name bareplane-retry.
 recipe() {
   sed -n "/^\.\\\\\" recipe: $1\$/,/^\.fi\$/p" "$ROOT/man/bareplane-recipes.7" |
-    sed '1,/^\.nf$/d; /^\.fi$/d; s/\\-/-/g; s/\\e/\\/g; s/\\&//g; s/\\(aq/'\''/g' | sed "s|/srv/|$WORK/|g; s|/usr/local/bin|$BAREPLANE_BIN|g"
+    sed '1,/^\.nf$/d; /^\.fi$/d; s/\\-/-/g; s/\\e/\\/g; s/\\&//g; s/\\(aq/'\''/g' | sed "s|/srv/|$WORK/|g; s|/usr/local/bin|$BAREPLANE_BIN|g; s|bareplane-retry|retry|"
 }
 # with_cron_env COMMAND…: runs the command with cron's minimal environment and the PATH of the crontab recipe.
 with_cron_env() { env -i HOME="$WORK" "$(recipe crontab | grep ^PATH=)" "$@"; }
