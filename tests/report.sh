@@ -9,8 +9,7 @@ LOGS=$(mktemp -d "$CACHE/logs/test-XXXXXX")
 export RESULTS=$LOGS/results
 : >"$RESULTS"
 
-# Clippy compiles and lints in one pass, and leaves the programs that the tests run.
-export RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
+use_clippy
 export BAREPLANE_BIN=$CARGO_TARGET_DIR/debug
 # Build progress goes to the terminal, bypassing the step's log.
 exec {PROGRESS_FD}>&2

@@ -123,6 +123,10 @@ need_cargo() {
   [ ${#missing[@]} = 0 ] || apt_install "${missing[@]}" || die 3 "build tools or OpenSSL's headers are missing"
 }
 
+# Makes clippy compile our crates, so that one pass lints them and leaves the programs. Cargo tells such a build from
+# a plain one, so all scripts use it for the dev profile, and share one build.
+use_clippy() { export RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__; }
+
 # compile ARG…: runs `cargo build` with periodic progress messages, and prints the errors if it fails.
 compile() {
   local log=$CARGO_TARGET_DIR/build.log
@@ -149,14 +153,24 @@ report_build_progress() {
 # selected packages, so each other selection would compile the shared crates again. Only an unoptimised lake-query
 # is selected apart: its engine would add features, and minutes, to the build of the tests.
 build_commands() {
-  local profile=$1 command binaries=()
+  local profile=$1
   shift
-  [ "$profile" != demo ] || { build_minimal "$@"; return; }
-  [ "$profile" != release ] || { compile_release "${@/#/--bin=}"; return; }
-  for command; do [ "$command" = lake-query ] || binaries+=("--bin=$command"); done
-  [ ${#binaries[@]} = 0 ] || compile --profile "$profile" "${binaries[@]}" || return 1
-  [ ${#binaries[@]} = $# ] || compile --profile "$profile" --package lake-query
+  case $profile in
+    dev) build_unoptimised "$@" ;;
+    demo) build_minimal "$@" ;;
+    release) compile_release "${@/#/--bin=}" ;;
+  esac
 }
+
+# build_unoptimised COMMAND…: as scripts/test does, whose build it reuses.
+build_unoptimised() (
+  use_clippy
+  local command binaries=()
+  for command; do [ "$command" = lake-query ] || binaries+=("--bin=$command"); done
+  # The tests' dependencies turn these features on. In tests/Cargo.toml they would also enter the installed commands.
+  [ ${#binaries[@]} = 0 ] || compile --features toml_edit/default,toml_edit/serde "${binaries[@]}" || exit 1
+  [ ${#binaries[@]} = $# ] || compile --package lake-query
+)
 
 # compile_release TARGET_OPTION…: with the features of the whole workspace, a command is the same whichever others are
 # built, and a later build reuses all crates of an earlier one.
