@@ -146,8 +146,8 @@ pub(crate) fn bin_dir() -> PathBuf {
         return directory;
     }
     let test_binary = std::env::current_exe().expect("a test has a binary");
-    // target/debug/deps/commands-… → target/debug
-    test_binary.ancestors().nth(2).expect("tests are built below target").to_owned()
+    // target/debug/build/PACKAGE/HASH/out/commands-… → target/debug
+    test_binary.ancestors().nth(5).expect("tests are built below target").to_owned()
 }
 
 /// Builds a command if necessary, and returns the path of its executable.
