@@ -3,6 +3,7 @@
 //! The first [`SAMPLE_BYTES`] decide the dialect, the header and the type of each column. A later
 //! row that contradicts them is an [`crate::InvalidRow`]: it never changes what earlier rows meant.
 
+mod buffer;
 mod cell;
 mod comment;
 mod date;
@@ -22,6 +23,7 @@ pub use date::DateOrder;
 pub use number::DecimalMark;
 use typed_json::Columns;
 
+use self::buffer::Buffer;
 use self::infer::Heading;
 use self::sample::{Row, Sample};
 use self::split::{Dialect, Field};
@@ -159,7 +161,7 @@ impl CsvConverter {
             |(heading, kind): (&Heading, &cell::Kind)| Some((heading.name.clone(), kind.column_type()?));
         let columns = layout.headings.iter().zip(&layout.kinds).filter_map(column).collect();
 
-        let mut converter = Self {
+        let converter = Self {
             text: head,
             position,
             is_eof: origin.is_complete,
@@ -170,7 +172,6 @@ impl CsvConverter {
             writer: RowWriter::new(layout),
             chunk: vec![0; CHUNK_BYTES],
         };
-        converter.note_invalid_bytes();
         Ok((converter, columns))
     }
 
@@ -192,13 +193,14 @@ impl CsvConverter {
 
         out.resize(out.len() + std::mem::take(&mut self.skipped_lines), b'\n');
         let dialect = self.writer.dialect;
+        let buffer = Buffer::new(&self.text);
         while let Some(record) = dialect.split(&self.text, self.position, self.is_eof, &mut self.fields) {
             // Keys make the output larger than the input, by any factor.
             if out.len() >= 2 * CHUNK_BYTES {
                 self.may_have_record = true;
                 return Ok(true);
             }
-            self.writer.write(&self.text, self.position, &record, &self.fields, out);
+            self.writer.write(buffer, self.position, &record, &self.fields, out);
             self.position = record.next;
         }
 
@@ -224,16 +226,9 @@ impl CsvConverter {
             self.text.extend_from_slice(&self.chunk[..length]);
             self.is_eof = length == 0;
             if length < self.chunk.len() || self.text.len() >= min_len {
-                self.note_invalid_bytes();
                 return Ok(());
             }
         }
-    }
-
-    /// Validates all buffered text at once, so that the writer need not validate each field.
-    fn note_invalid_bytes(&mut self) {
-        let result = simdutf8::compat::from_utf8(&self.text);
-        self.writer.has_invalid_bytes = result.is_err_and(|error| self.is_eof || error.error_len().is_some());
     }
 }
 

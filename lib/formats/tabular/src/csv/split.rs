@@ -1,6 +1,7 @@
 //! Splits text into records and fields (RFC 4180, with the usual deviations).
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use ndjson::find_byte_or_special;
 
@@ -184,18 +185,40 @@ impl Dialect {
         }
 
         let mut content = Vec::with_capacity(raw.len());
+        self.for_each_segment(raw, |segment| content.extend_from_slice(&raw[segment]));
+        Cow::Owned(content)
+    }
+
+    /// Appends the content of a field as a JSON string. `raw` is the field with its escapes.
+    pub(crate) fn write_string(self, raw: &str, field: &Field, out: &mut Vec<u8>) {
+        if !field.is_quoted {
+            return ndjson::quote(raw, out);
+        }
+
+        out.push(b'"');
+        self.for_each_segment(raw.as_bytes(), |segment| ndjson::escape(&raw[segment], out));
+        out.push(b'"');
+    }
+
+    /// Visits the ranges that remain of a quoted field without the first byte of each escape.
+    #[inline]
+    fn for_each_segment(self, raw: &[u8], mut visit: impl FnMut(Range<usize>)) {
         let mut start = 0;
+        let mut position = 0;
         loop {
-            let end = find_byte_or_special(raw, start, self.quote);
-            content.extend_from_slice(&raw[start..end]);
-            let is_escape = match raw[end..] {
-                [] => return Cow::Owned(content),
+            position = find_byte_or_special(raw, position, self.quote);
+            let is_escape = match raw[position..] {
+                [] | [_] => return visit(start..raw.len()),
                 [b'\\', next, ..] if self.has_backslash_escapes => [self.quote, b'\\'].contains(&next),
                 [first, _, ..] => first == self.quote,
-                [_] => false,
             };
-            start = end + 1 + usize::from(is_escape);
-            content.push(raw[start - 1]);
+
+            if is_escape {
+                visit(start..position);
+                position += 1;
+                start = position;
+            }
+            position += 1;
         }
     }
 }

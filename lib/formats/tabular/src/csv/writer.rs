@@ -2,6 +2,7 @@
 
 use values::time::TimestampParser;
 
+use super::buffer::Buffer;
 use super::cell::Kind;
 use super::comment::{self, Comments};
 use super::header;
@@ -39,12 +40,9 @@ pub(crate) struct Layout {
 }
 
 /// Converts the records after the header.
-#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(crate) struct RowWriter {
     pub(crate) dialect: Dialect,
     pub(crate) comments: Comments,
-    /// Whether the text is not all UTF-8.
-    pub(crate) has_invalid_bytes: bool,
     may_end_with_totals: bool,
     columns: Vec<Column>,
     /// The number of fields that a record must have.
@@ -88,7 +86,6 @@ impl RowWriter {
         Self {
             dialect: layout.dialect,
             comments: Comments::default(),
-            has_invalid_bytes: false,
             may_end_with_totals: layout.may_end_with_totals,
             columns: layout.headings.into_iter().zip(layout.kinds).map(column).collect(),
             min_fields: if layout.pads_short_rows { 0 } else { used_count },
@@ -108,12 +105,13 @@ impl RowWriter {
     #[inline]
     pub(crate) fn write(
         &mut self,
-        text: &[u8],
+        buffer: Buffer,
         start: usize,
         record: &Record,
         fields: &[Field],
         out: &mut Vec<u8>,
     ) {
+        let text = buffer.bytes;
         let raw = &text[start..record.end];
         let has_value = |field: &Field| !text[field.start..field.end].trim_ascii().is_empty();
 
@@ -141,7 +139,7 @@ impl RowWriter {
         let result = if record.is_malformed {
             Err("a quote is not closed, or text follows it".to_owned())
         } else {
-            self.write_object(text, fields, out)
+            self.write_object(buffer, fields, out)
         };
         if let Err(reason) = &result {
             out.truncate(row_start);
@@ -192,8 +190,10 @@ impl RowWriter {
         }
     }
 
-    #[inline]
-    fn write_object(&mut self, text: &[u8], fields: &[Field], out: &mut Vec<u8>) -> Result<(), String> {
+    // Inlined, it would compete for registers with the loop that splits the records.
+    #[inline(never)]
+    fn write_object(&mut self, buffer: Buffer, fields: &[Field], out: &mut Vec<u8>) -> Result<(), String> {
+        let text = buffer.bytes;
         if fields.len() != self.columns.len() {
             self.check_field_count(text, fields)?;
         }
@@ -203,14 +203,14 @@ impl RowWriter {
         for (index, column) in self.columns.iter_mut().enumerate() {
             let field = fields.get(index).unwrap_or(&missing_field);
             let cell = &text[field.start..field.end];
-            if column.kind == Kind::Unused && cell.trim_ascii().is_empty() {
+            if matches!(column.kind, Kind::Unused) && cell.trim_ascii().is_empty() {
                 continue;
             }
 
             copy(&column.key, 0, column.key_len, out);
             match column.kind {
                 Kind::Text | Kind::Unused
-                    if field.is_plain && !cell.is_empty() && !self.has_invalid_bytes =>
+                    if field.is_plain && !cell.is_empty() && buffer.is_validated(field) =>
                 {
                     copy_string(text, field, out);
                 }
@@ -219,11 +219,10 @@ impl RowWriter {
                     // The second is how PostgreSQL and MySQL dump a null.
                     [] | b"\\N" => out.extend_from_slice(b"null"),
                     _ => {
-                        let content = self.dialect.content(text, field);
-                        let content = simdutf8::basic::from_utf8(&content).map_err(|_| {
+                        let raw = buffer.text(field).ok_or_else(|| {
                             format!("column {}: not UTF-8; --encoding names another encoding", column.name)
                         })?;
-                        ndjson::quote(content, out);
+                        self.dialect.write_string(raw, field, out);
                     }
                 },
                 Kind::Number { mark, .. } if number::is_plain(cell, mark == Some(DecimalMark::Point)) => {
@@ -231,7 +230,10 @@ impl RowWriter {
                 }
                 Kind::Bool if matches!(cell, b"true" | b"false") => copy(text, field.start, field.end, out),
                 Kind::Date { has_time, .. }
-                    if field.is_plain && is_iso(cell, has_time, &mut column.timestamps) =>
+                    if field.is_plain
+                        && buffer
+                            .text(field)
+                            .is_some_and(|cell| is_iso(cell, has_time, &mut column.timestamps)) =>
                 {
                     // A space may separate date and time, so write a `T` after the quote and `YYYY-MM-DD`.
                     let date_end = out.len() + 11;
@@ -277,9 +279,9 @@ impl RowWriter {
 
 /// Returns whether a cell is a date, or a timestamp with seconds, in ISO 8601.
 #[inline]
-fn is_iso(cell: &[u8], has_time: bool, timestamps: &mut TimestampParser) -> bool {
-    (if has_time { cell.get(16) == Some(&b':') } else { cell.len() == 10 })
-        && str::from_utf8(cell).is_ok_and(|text| timestamps.parse(text).is_some())
+fn is_iso(cell: &str, has_time: bool, timestamps: &mut TimestampParser) -> bool {
+    let has_iso_shape = if has_time { cell.as_bytes().get(16) == Some(&b':') } else { cell.len() == 10 };
+    has_iso_shape && timestamps.parse(cell).is_some()
 }
 
 #[inline]
