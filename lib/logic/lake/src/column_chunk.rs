@@ -27,6 +27,8 @@ pub(crate) const KEY_PAGE_ROWS: usize = 2048;
 /// The limits that the `parquet` crate has by default.
 const MAX_PAGE_BYTES: usize = 1 << 20;
 const MAX_BOUND_BYTES: usize = 64;
+/// The size of an array of dictionary indices, in slots for each value, up to which it replaces a hash table.
+const MAX_SLOTS_PER_VALUE: usize = 4;
 
 /// The compressed pages of a column chunk, and their description.
 pub(crate) type EncodedChunk = (Bytes, ColumnCloseResult);
@@ -61,7 +63,7 @@ pub(crate) struct Text<'a> {
 impl<'a> Text<'a> {
     #[inline(always)]
     #[expect(clippy::inline_always, reason = "a call costs as much as the work")]
-    pub(crate) fn new(buffer: &'a str, range: Range<usize>) -> Self {
+    fn new(buffer: &'a str, range: Range<usize>) -> Self {
         let rest = &buffer.as_bytes()[range.start..];
         let text = &buffer[range];
         let head = match rest.first_chunk() {
@@ -73,6 +75,38 @@ impl<'a> Text<'a> {
         Self { head, text }
     }
 }
+
+/// The adjacent texts of a buffer.
+#[derive(Clone)]
+pub(crate) struct Texts<'a> {
+    buffer: &'a str,
+    start: usize,
+    ends: std::slice::Iter<'a, u32>,
+}
+
+impl<'a> Texts<'a> {
+    pub(crate) fn new(buffer: &'a str, ends: &'a [u32]) -> Self {
+        Self { buffer, start: 0, ends: ends.iter() }
+    }
+}
+
+impl<'a> Iterator for Texts<'a> {
+    type Item = Text<'a>;
+
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a call costs as much as the work")]
+    fn next(&mut self) -> Option<Text<'a>> {
+        let end = *self.ends.next()? as usize;
+        let start = std::mem::replace(&mut self.start, end);
+        Some(Text::new(self.buffer, start..end))
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.ends.size_hint()
+    }
+}
+
+impl ExactSizeIterator for Texts<'_> {}
 
 impl PartialEq for Text<'_> {
     #[inline]
@@ -107,6 +141,7 @@ impl ChunkValue for i64 {
 }
 
 impl ChunkValue for Text<'_> {
+    #[inline]
     fn write_plain(self, out: &mut Vec<u8>) {
         out.extend_from_slice(&to_u32(self.text.len()).to_le_bytes());
         out.extend_from_slice(self.text.as_bytes());
@@ -145,28 +180,67 @@ pub(crate) struct Dictionary<T> {
     max: T,
 }
 
-impl<T: ChunkValue> Dictionary<T> {
-    /// Returns `None` if there are no values, or too many different ones.
-    pub(crate) fn new(values: impl ExactSizeIterator<Item = T>) -> Option<Self> {
-        let mut page = Vec::new();
-        let mut indices = Vec::with_capacity(values.len());
-        let mut index_by_value = HashMap::new();
-        for value in values {
-            if let Some(index) = index_by_value.get(&value) {
-                indices.push(*index);
-            } else if page.len() > MAX_PAGE_BYTES {
-                return None;
-            } else {
-                let index = to_u32(index_by_value.len());
-                value.write_plain(&mut page);
-                index_by_value.insert(value, index);
-                indices.push(index);
-            }
+impl Dictionary<i64> {
+    /// Like [`Self::new`], but faster for integers in a narrow range.
+    pub(crate) fn from_integers(values: &[i64]) -> Option<Self> {
+        let min = *values.iter().min()?;
+        let max = *values.iter().max()?;
+        let slot_of = |value: i64| usize::try_from(value.abs_diff(min)).unwrap_or(usize::MAX);
+        if slot_of(max) >= MAX_SLOTS_PER_VALUE * values.len() {
+            return Self::new(values.iter().copied());
         }
 
-        let min = *index_by_value.keys().min()?;
-        let max = *index_by_value.keys().max()?;
-        Some(Self { page, entry_count: index_by_value.len(), indices, min, max })
+        // A slot has the lowest index that was offered for its value, which is the first.
+        let mut slots = vec![u32::MAX; slot_of(max) + 1];
+        Self::with_lookup(values.iter().copied(), |value, next_index| {
+            let slot = &mut slots[slot_of(value)];
+            *slot = next_index.min(*slot);
+            *slot
+        })
+    }
+}
+
+impl<T: ChunkValue> Dictionary<T> {
+    /// Returns `None` if there are no values, or too many different ones.
+    pub(crate) fn new(values: impl ExactSizeIterator<Item = T> + Clone) -> Option<Self> {
+        let mut index_by_value = HashMap::new();
+        Self::with_lookup(values, |value, next_index| {
+            if let Some(index) = index_by_value.get(&value) {
+                return *index;
+            }
+            index_by_value.insert(value, next_index);
+            next_index
+        })
+    }
+
+    /// `index_of` gets a value and the next unused index. It returns the value's index, and gives a new value that one.
+    #[inline(never)]
+    fn with_lookup(
+        values: impl ExactSizeIterator<Item = T> + Clone,
+        mut index_of: impl FnMut(T, u32) -> u32,
+    ) -> Option<Self> {
+        let mut min = values.clone().next()?;
+        let mut max = min;
+        let mut page = Vec::new();
+        let mut indices = Vec::with_capacity(values.len());
+        let mut entry_count = 0;
+
+        for value in values {
+            let index = index_of(value, entry_count);
+            indices.push(index);
+            if index < entry_count {
+                continue;
+            }
+
+            if page.len() > MAX_PAGE_BYTES {
+                return None;
+            }
+            value.write_plain(&mut page);
+            extend_bounds(&mut min, &mut max, value);
+            entry_count += 1;
+        }
+
+        Some(Self { page, entry_count: entry_count as usize, indices, min, max })
     }
 
     /// Encodes a column without nesting. `levels` has the definition level of each row.
@@ -237,12 +311,21 @@ fn write_plain<T: ChunkValue>(mut values: impl Iterator<Item = T>, page: &mut Ve
     let mut min = first;
     let mut max = first;
     for value in values {
-        min = min.min(value);
-        max = max.max(value);
+        extend_bounds(&mut min, &mut max, value);
         value.write_plain(page);
     }
 
     Some((min, max))
+}
+
+/// Unlike [`Ord::min`] and [`Ord::max`], this copies nothing for a value inside the bounds.
+#[inline]
+fn extend_bounds<T: ChunkValue>(min: &mut T, max: &mut T, value: T) {
+    if value < *min {
+        *min = value;
+    } else if value > *max {
+        *max = value;
+    }
 }
 
 /// Adds a page to a column index. One without bounds has only nulls.
@@ -403,7 +486,7 @@ fn write_varint(mut value: usize, out: &mut Vec<u8>) {
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "rows and row groups are limited to megabytes")]
-fn to_u32(count: usize) -> u32 {
+pub(crate) fn to_u32(count: usize) -> u32 {
     count as u32
 }
 
@@ -471,6 +554,16 @@ mod tests {
             false,
         );
         check_round_trip(&[None, None], false);
+    }
+
+    #[test]
+    fn integers_get_the_same_dictionary_in_a_narrow_and_a_wide_range() {
+        for [low, high] in [[-3, 4], [-3, 1000], [i64::MAX - 2, i64::MAX], [i64::MIN, i64::MAX]] {
+            let dictionary = Dictionary::from_integers(&[high, high, low, low + 1, high, low]).unwrap();
+            assert_eq!(dictionary.indices, [0, 0, 1, 2, 0, 1]);
+            assert_eq!(dictionary.page, [high, low, low + 1].map(i64::to_le_bytes).concat());
+            assert_eq!((dictionary.min, dictionary.max, dictionary.entry_count), (low, high, 3));
+        }
     }
 
     #[test]

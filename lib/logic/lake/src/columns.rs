@@ -15,7 +15,7 @@ use parquet::schema::types::Type as Node;
 
 use crate::Result;
 use crate::cell::Cell;
-use crate::column_chunk::{ChunkFormat, Dictionary, EncodedChunk, Text, encode_plain};
+use crate::column_chunk::{ChunkFormat, Dictionary, EncodedChunk, Texts, encode_plain, to_u32};
 
 /// The rows of the next row group, stored by column.
 #[derive(Debug)]
@@ -44,8 +44,8 @@ enum ColumnValues {
     Float(Vec<f32>),
     Double(Vec<f64>),
     Int128(Vec<i128>),
-    Text { text: String, ends: Vec<usize> },
-    Bytes { bytes: Vec<u8>, ends: Vec<usize> },
+    Text { text: String, ends: Vec<u32> },
+    Bytes { bytes: Vec<u8>, ends: Vec<u32> },
 }
 
 impl RowGroupBuffer {
@@ -86,7 +86,7 @@ impl RowGroupBuffer {
         self.push_cell(column, levels, &Cell::Null);
         if let ColumnValues::Bytes { bytes, ends } = &mut self.columns[column].values {
             bytes.extend_from_slice(value);
-            ends.push(bytes.len());
+            ends.push(to_u32(bytes.len()));
             self.bytes += 8 + value.len();
         }
     }
@@ -124,6 +124,15 @@ impl RowGroupBuffer {
         self.bytes = 0;
         Ok(())
     }
+
+    /// Frees the memory that written texts have left.
+    pub(crate) fn shrink_texts(&mut self) {
+        for column in &mut self.columns {
+            if let ColumnValues::Text { text, .. } = &mut column.values {
+                text.shrink_to_fit();
+            }
+        }
+    }
 }
 
 impl ColumnBuffer {
@@ -135,25 +144,22 @@ impl ColumnBuffer {
         }
 
         let may_have_dictionary = !self.has_many_values && !format.has_column_index;
-        let (plain_chunk, value_count) = match &mut self.values {
+        let (plain_chunk, value_count) = match &self.values {
             ColumnValues::Int64(values) => {
                 if may_have_dictionary
                     && !values.is_sorted_by(|earlier, later| earlier < later)
-                    && let Some(dictionary) = Dictionary::new(values.iter().copied())
+                    && let Some(dictionary) = Dictionary::from_integers(values)
                 {
                     return Ok(Some(dictionary.encode(format, levels)?));
                 }
                 (encode_plain(values.iter().copied(), 8 * values.len(), format, levels)?, values.len())
             }
             ColumnValues::Text { text, ends } => {
-                let values = ranges(ends).map(|range| Text::new(text, range));
+                let values = Texts::new(text, ends);
                 if may_have_dictionary && let Some(dictionary) = Dictionary::new(values.clone()) {
                     return Ok(Some(dictionary.encode(format, levels)?));
                 }
-                let chunk = encode_plain(values, text.len(), format, levels)?;
-                // A partition that gets no more rows must not keep this memory.
-                *text = String::new();
-                (chunk, ends.len())
+                (encode_plain(values, text.len(), format, levels)?, ends.len())
             }
             _ => return Ok(None),
         };
@@ -215,9 +221,9 @@ impl ColumnBuffer {
 }
 
 /// Returns the adjacent ranges that have these ends.
-fn ranges(ends: &[usize]) -> impl ExactSizeIterator<Item = Range<usize>> + Clone {
+fn ranges(ends: &[u32]) -> impl Iterator<Item = Range<usize>> {
     let mut start = 0;
-    ends.iter().map(move |end| std::mem::replace(&mut start, *end)..*end)
+    ends.iter().map(|end| *end as usize).map(move |end| std::mem::replace(&mut start, end)..end)
 }
 
 impl ColumnValues {
@@ -280,7 +286,7 @@ impl ColumnValues {
             }
             (Self::Text { text, ends }, Cell::Text(value)) => {
                 text.push_str(value);
-                ends.push(text.len());
+                ends.push(to_u32(text.len()));
                 8 + value.len()
             }
             _ => 0,

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::fs::File;
+use std::io::BufWriter;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
@@ -23,16 +24,17 @@ const MAX_BUFFERED_BYTES: usize = 32 << 20;
 const MAX_OPEN_FILES: usize = 64;
 /// The maximum number of partitions with rows in memory.
 const MAX_PARTITIONS: usize = 1024;
+/// The size of a write to a file. The `parquet` crate alone writes 8 KiB at a time.
+const WRITE_BYTES: usize = 128 << 10;
 
 pub(super) struct SpoolFile {
-    writer: SerializedFileWriter<File>,
+    writer: SerializedFileWriter<BufWriter<File>>,
 }
 
 impl SpoolFile {
     pub(super) fn new(io: &FileIo, schema: &Arc<Node>, properties: &Arc<WriterProperties>) -> Result<Self> {
-        Ok(Self {
-            writer: SerializedFileWriter::new(io.temp_file()?, Arc::clone(schema), Arc::clone(properties))?,
-        })
+        let file = BufWriter::with_capacity(WRITE_BYTES, io.temp_file()?);
+        Ok(Self { writer: SerializedFileWriter::new(file, Arc::clone(schema), Arc::clone(properties))? })
     }
 
     pub(super) fn write(&mut self, rows: &mut RowGroupBuffer) -> Result<()> {
@@ -53,7 +55,7 @@ impl SpoolFile {
             ..DataFile::default()
         };
         add_metrics(&mut file, &footer, fields);
-        io.upload(self.writer.inner(), &file.file_path)?;
+        io.upload(self.writer.inner().get_ref(), &file.file_path)?;
         Ok(file)
     }
 }
@@ -179,7 +181,12 @@ impl DataWriter {
 
     fn join_background_write(&mut self) -> Result<()> {
         let Some((index, thread)) = self.background_write.take() else { return Ok(()) };
-        let buffer = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        let mut buffer = thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        if self.partitions.len() > 1 {
+            // The buffer may go to a partition that gets no more rows.
+            buffer.shrink_texts();
+        }
+
         // With many partitions, each would end up with a buffer of the largest size.
         self.spare_buffer = if self.partitions.len() <= 4 { Some(buffer) } else { None };
         let partition = &mut self.partitions[index];
