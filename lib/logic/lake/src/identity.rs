@@ -95,8 +95,8 @@ impl InputIdentity {
 
     /// Adds the partition's latest row. `is_first` is set for its first row in the lake.
     #[inline]
-    pub fn observe(&mut self, row: RowIdentity, is_first: bool) {
-        match row {
+    pub fn observe(&mut self, row: &RowIdentity, is_first: bool) {
+        match *row {
             RowIdentity::Line(checksum) => self.lines = checksum,
             RowIdentity::Message(message) => {
                 if is_first {
@@ -134,7 +134,7 @@ mod tests {
         let held = [message(0, 10, "a"), message(1, 30, "b"), message(2, 20, "c")];
         let mut identity = InputIdentity::default();
         for message in held {
-            identity.observe(RowIdentity::Message(message), message.offset == 0);
+            identity.observe(&RowIdentity::Message(message), message.offset == 0);
         }
 
         assert!(!held.iter().any(|message| identity.contradicts(message)));

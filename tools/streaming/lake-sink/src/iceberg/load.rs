@@ -184,23 +184,16 @@ impl<'a> Loader<'a> {
     #[inline]
     fn advance(&mut self, index: usize, partition: &str, row: &Row) -> cli::Result<bool> {
         let state = &mut self.topics[index];
-        let is_first = !state.pending.contains_key(partition) && !state.committed.contains_key(partition);
-        if !state.pending.contains_key(partition) {
-            let from = if matches!(row.identity, RowIdentity::Message(_)) { row.offset } else { 0 };
-            let mut offsets = state.committed.get(partition).cloned().unwrap_or(CommittedOffsets {
-                from,
-                to: from,
-                ..CommittedOffsets::default()
-            });
-            offsets.last_sha256 = None;
-            offsets.batch.clone_from(&self.run.batch);
-            if let Some(id) = self.run.topic_ids.get(&state.name) {
-                offsets.identity.topic_id = Some(id.clone());
-            }
-            state.pending.insert(partition.to_owned(), offsets);
-        }
+        let mut is_first = false;
+        let offsets = if let Some(offsets) = state.pending.get_mut(partition) {
+            offsets
+        } else {
+            let committed = state.committed.get(partition);
+            is_first = committed.is_none();
+            let offsets = start_offsets(&self.run, &state.name, committed, row);
+            state.pending.entry(partition.to_owned()).or_insert(offsets)
+        };
 
-        let Some(offsets) = state.pending.get_mut(partition) else { return Ok(false) };
         if row.offset < offsets.from {
             return Ok(false);
         }
@@ -210,7 +203,7 @@ impl<'a> Loader<'a> {
         }
 
         offsets.to = row.offset + 1;
-        offsets.identity.observe(row.identity, is_first);
+        offsets.identity.observe(&row.identity, is_first);
         Ok(true)
     }
 
@@ -527,6 +520,26 @@ impl<'a> Loader<'a> {
         }
         self.run.out.flush()
     }
+}
+
+/// Returns the offsets of an input before `row`, which is its first since the last commit.
+#[cold]
+fn start_offsets(
+    run: &RunState,
+    topic: &str,
+    committed: Option<&CommittedOffsets>,
+    row: &Row,
+) -> CommittedOffsets {
+    let from = if matches!(row.identity, RowIdentity::Message(_)) { row.offset } else { 0 };
+    let mut offsets =
+        committed.cloned().unwrap_or(CommittedOffsets { from, to: from, ..CommittedOffsets::default() });
+
+    offsets.last_sha256 = None;
+    offsets.batch.clone_from(&run.batch);
+    if let Some(id) = run.topic_ids.get(topic) {
+        offsets.identity.topic_id = Some(id.clone());
+    }
+    offsets
 }
 
 /// Gives a table that was rolled back the values of the columns whose type has changed since.
