@@ -11,7 +11,7 @@ use foldhash::HashMap;
 use super::change_set::Key;
 use super::data_reader::DataReader;
 use super::deletes::DeleteIndex;
-use super::layout::{Layout, key_literal};
+use super::layout::{Layout, key_literal, with_page_index};
 use super::row_ranges::RowRanges;
 use super::{Result, Table};
 use crate::cell::Cell;
@@ -21,9 +21,14 @@ pub(super) const VERSION_ID: i32 = i32::MAX - 200;
 
 /// Returns a layout that has the rows' versions as its last cell.
 pub(super) fn with_versions(layout: &Layout) -> Result<Arc<Layout>> {
+    let version = Field::new(VERSION_ID, "_bareplane_version", Type::String);
     let mut schema = layout.schema.clone();
-    schema.fields.push(Field::new(VERSION_ID, "_bareplane_version", Type::String));
-    Ok(Arc::new(Layout::new(schema, layout.spec.clone())?))
+    schema.fields.push(version.clone());
+
+    let mut layout = Layout::new(schema, layout.spec.clone())?;
+    // A lookup decodes a page of versions for each page of keys.
+    layout.properties = with_page_index(&layout.properties, &version);
+    Ok(Arc::new(layout))
 }
 
 /// Passes the version of each `wanted` row to `on_version`.

@@ -213,10 +213,10 @@ impl Layout {
     }
 }
 
-/// Returns properties that give a key column small pages with bounds, so that a lookup reads little of it. All
+/// Returns properties that give a column small pages with bounds, so that a lookup reads little of it. All
 /// other columns then get an offset index.
-fn with_page_index(properties: &WriterProperties, key: &Field) -> Arc<WriterProperties> {
-    let path = ColumnPath::from(&*key.name);
+pub(super) fn with_page_index(properties: &WriterProperties, field: &Field) -> Arc<WriterProperties> {
+    let path = ColumnPath::from(&*field.name);
     let builder = properties
         .clone()
         .into_builder()

@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use super::*;
 use crate::column_chunk::KEY_PAGE_ROWS;
+use crate::iceberg::key_index::VERSION_ID;
 use crate::iceberg_spec::Literal;
 
 const PAGE: u64 = KEY_PAGE_ROWS as u64;
@@ -171,6 +172,14 @@ fn a_lookup_finds_the_version_of_its_own_row() {
     writer.write(inserts).unwrap();
     write(&mut writer, 0, 0, Some(r#"{"id":0}"#), None);
     writer.commit(offsets("a", 1)).unwrap();
+
+    let table = lake.table();
+    let scans = table.scan().unwrap();
+    let reader = DataReader::open(table.io(), &scans[0].file).unwrap();
+    let version = Literal::Text("v15000".to_owned());
+    let is_excluded = |lower: &Literal, upper: &Literal| !(lower..=upper).contains(&&version);
+    let pages = reader.candidate_rows(reader.column_with_id(VERSION_ID), is_excluded).unwrap();
+    assert!(pages.covers(&(7 * PAGE..8 * PAGE)) && !pages.overlaps(&(8 * PAGE..ROWS)), "{pages:?}");
 
     for ids in [&[1, 19_999, 40_000][..], &[20_000], &[39_999, row_count - 1]] {
         let mut writer = lake.writer();
