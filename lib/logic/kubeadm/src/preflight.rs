@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use nix::ifaddrs::getifaddrs;
 use platform::{Host, Platform, Role};
-use process::RunOptions;
 use records::{Finding, Severity, Status};
 
 use crate::address::node_address;
@@ -282,8 +281,7 @@ fn local_addresses() -> Vec<(String, IpAddr)> {
 
 /// Runs a program and extracts `1.36.3` from output such as `v1.36.3` or `Kubernetes v1.36.3`.
 pub(crate) fn program_version(program: &Path, args: &[&str]) -> Option<String> {
-    let output =
-        process::run(Command::new(program).args(args), &RunOptions::with_timeout(VERSION_TIMEOUT)).ok()?;
+    let output = node::version_query::run(Command::new(program).args(args), VERSION_TIMEOUT).ok()?;
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     let version = stdout.split_whitespace().find_map(|word| word.strip_prefix('v'))?;
     if output.exit.success() { Some(version.to_owned()) } else { None }

@@ -38,6 +38,7 @@ mod search_path;
 mod security;
 mod swap;
 mod sysctl;
+pub mod version_query;
 
 pub use containerd::{ContainerdSupport, wanted_containerd};
 pub use firewall::own::HostFirewall;

@@ -50,7 +50,8 @@ impl Programs {
 
     /// Runs a program that changes nothing, and returns its output; `None` if it is missing or fails.
     pub(crate) fn query(&self, name: &str, args: &[&str]) -> Option<String> {
-        query(&self.find(name)?, args)
+        let mut command = query_command(&self.find(name)?, args);
+        stdout_of_success(&process::run(&mut command, &RunOptions::with_timeout(QUERY_TIMEOUT)).ok()?)
     }
 
     pub(crate) fn systemctl(&self, args: &[&str]) -> cli::Result<()> {
@@ -61,10 +62,13 @@ impl Programs {
     }
 }
 
-fn query(program: &Path, args: &[&str]) -> Option<String> {
+fn query_command(program: &Path, args: &[&str]) -> Command {
     let mut command = Command::new(program);
     command.env("LC_ALL", "C").args(args);
-    let output = process::run(&mut command, &RunOptions::with_timeout(QUERY_TIMEOUT)).ok()?;
+    command
+}
+
+fn stdout_of_success(output: &RunOutput) -> Option<String> {
     if !output.exit.success() {
         return None;
     }
@@ -78,7 +82,8 @@ pub(crate) fn version_of(name: &str, path: &Path) -> Option<Version> {
         "kubectl" => &["version", "--client"],
         _ => &["--version"],
     };
-    versions::find_in(&query(path, args)?)
+    let output = node::version_query::run(&mut query_command(path, args), QUERY_TIMEOUT).ok()?;
+    versions::find_in(&stdout_of_success(&output)?)
 }
 
 pub(crate) fn run(command: &mut Command, options: &RunOptions) -> cli::Result<RunOutput> {

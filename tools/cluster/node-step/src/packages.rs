@@ -98,7 +98,7 @@ pub(crate) fn parse_version(text: &str) -> cli::Result<Version> {
 }
 
 fn containerd_version(step: &Step) -> Option<Version> {
-    let output = step.read(&["containerd", "--version"]).ok()?;
+    let output = step.read_version(&["containerd", "--version"])?;
     let mut versions =
         output.split_whitespace().filter_map(|word| upstream_version(word.trim_start_matches('v')));
     versions.find(|version| version.precision == 3)
@@ -111,7 +111,7 @@ pub(crate) fn program_version(step: &Step, name: &str) -> Option<String> {
         "kubectl" => &["version", "--client"],
         _ => &["--version"],
     };
-    let output = step.read(&[&[name], args].concat()).ok()?;
+    let output = step.read_version(&[&[name], args].concat())?;
     let mut words = output.split_whitespace().filter_map(|word| word.strip_prefix('v'));
     words.find(|word| word.starts_with(|c: char| c.is_ascii_digit())).map(str::to_owned)
 }

@@ -189,8 +189,7 @@ impl<'a> Step<'a> {
         self.search_path.find(program).is_some()
     }
 
-    /// Runs the program `words[0]`, whatever its exit status.
-    pub(crate) fn run(&self, words: &[&str], input: &str) -> cli::Result<RunOutput> {
+    fn command(&self, words: &[&str]) -> cli::Result<Command> {
         let context = describe(words);
         if let Some(reason) = process::requested_reason() {
             return Err(Error::unavailable(context, reason));
@@ -201,13 +200,23 @@ impl<'a> Step<'a> {
             Command::new(program.ok_or_else(|| Error::unavailable(&context, "it is not installed"))?);
         command.args(&words[1..]).envs(self.environment.clone());
         command.env("PATH", env::join_paths(&self.search_path.0).invalid(&context)?);
+        Ok(command)
+    }
 
+    /// Runs the program `words[0]`, whatever its exit status.
+    pub(crate) fn run(&self, words: &[&str], input: &str) -> cli::Result<RunOutput> {
         let options = RunOptions {
             input: input.into(),
             max_output_bytes: 256 << 20,
             ..RunOptions::with_timeout(MAX_DURATION)
         };
-        process::run(&mut command, &options).unavailable(context)
+        process::run(&mut self.command(words)?, &options).unavailable(describe(words))
+    }
+
+    /// Returns the output of a program that prints its version; `None` if it is missing or fails.
+    pub(crate) fn read_version(&self, words: &[&str]) -> Option<String> {
+        let output = node::version_query::run(&mut self.command(words).ok()?, MAX_DURATION).ok()?;
+        if output.exit.success() { Some(text(&output.stdout)) } else { None }
     }
 
     /// Runs a program that must succeed with this standard input, and returns its output.

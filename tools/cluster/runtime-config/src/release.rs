@@ -7,7 +7,6 @@ use std::time::Duration;
 use cli::{Context, Error};
 use node::Machine;
 use platform::Platform;
-use process::RunOptions;
 
 /// A containerd version, to the precision that matters for its configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -113,8 +112,8 @@ pub(crate) fn detect(machine: &Machine, is_live: bool, platform: &Platform) -> c
 
 /// Runs `containerd --version`; `None` if the program cannot be run.
 pub(crate) fn from_binary() -> cli::Result<Option<Release>> {
-    let run_options = RunOptions::with_timeout(Duration::from_secs(10));
-    let Ok(output) = process::run(Command::new("containerd").arg("--version"), &run_options) else {
+    let timeout = Duration::from_secs(10);
+    let Ok(output) = node::version_query::run(Command::new("containerd").arg("--version"), timeout) else {
         return Ok(None);
     };
     let stdout = String::from_utf8_lossy(&output.stdout);

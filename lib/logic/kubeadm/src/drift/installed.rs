@@ -40,10 +40,7 @@ impl DesiredSettings {
             Source::Scheduler => ["control-plane", "scheduler"],
             Source::Etcd => ["etcd", "local"],
             Source::KubeletConfig | Source::KubeProxy | Source::ClusterConfig | Source::UploadedConfig => {
-                let components = "--component-configs=KubeletConfiguration,KubeProxyConfiguration";
-                let printed =
-                    run(Command::new("kubeadm").args(["config", "print", "init-defaults", components]), "")?;
-                return printed_defaults(&printed, source);
+                return printed_defaults(&print_init_defaults()?, source);
             }
             _ => return None,
         };
@@ -53,10 +50,15 @@ impl DesiredSettings {
         fs::create_dir_all(&scratch).ok()?;
         let mut command = Command::new("kubeadm");
         command.args(["init", "phase"]).args(phase).args(["--dry-run", "--config=/dev/stdin"]);
+        command.env("KUBEADM_INIT_DRYRUN_DIR", &scratch);
 
-        let manifest =
-            run(command.env("KUBEADM_INIT_DRYRUN_DIR", &scratch), &to_yaml_documents(self.documents()))
-                .and_then(|_| fs::read_to_string(format!("{scratch}/{}.yaml", source.check_name())).ok());
+        let input = to_yaml_documents(self.documents()).into();
+        let output = process::run(&mut command, &RunOptions { input, ..RunOptions::with_timeout(TIMEOUT) });
+        let manifest = if output.is_ok_and(|output| output.exit.success()) {
+            fs::read_to_string(format!("{scratch}/{}.yaml", source.check_name())).ok()
+        } else {
+            None
+        };
         let _ = fs::remove_dir_all(scratch);
         let mut settings =
             read_static_pod(&node.with_files([(source.file()?, Some(manifest?))]), source).ok()??;
@@ -67,10 +69,12 @@ impl DesiredSettings {
     }
 }
 
-fn run(command: &mut Command, input: &str) -> Option<String> {
-    let output =
-        process::run(command, &RunOptions { input: input.into(), ..RunOptions::with_timeout(TIMEOUT) })
-            .ok()?;
+fn print_init_defaults() -> Option<String> {
+    let components = "--component-configs=KubeletConfiguration,KubeProxyConfiguration";
+    let mut command = Command::new("kubeadm");
+    command.args(["config", "print", "init-defaults", components]);
+
+    let output = node::version_query::run(&mut command, TIMEOUT).ok()?;
     if !output.exit.success() {
         return None;
     }
