@@ -23,12 +23,16 @@
 //!
 //! Other programs are looked for in the `PATH`, and first beside this command if the
 //! `PATH` lacks its directory. A step has no time limit of its own.
+//!
+//! `batch` serves the plan of cluster-up(1) of the same release; its input and output may
+//! change. It ends with 0 whatever its commands do.
 
 mod access;
 mod addon;
 mod addon_record;
 mod backup_timer;
 mod balancer;
+mod batch;
 mod chart;
 mod cluster;
 mod corefile;
@@ -72,7 +76,15 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
     #[command(subcommand)]
-    command: Command,
+    command: Request,
+}
+
+#[derive(Subcommand)]
+enum Request {
+    #[command(flatten)]
+    Step(Command),
+    /// Run several commands of a plan side by side, and print their outputs
+    Batch(batch::Args),
 }
 
 #[derive(Subcommand)]
@@ -170,8 +182,13 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
+    let command = match &args.command {
+        Request::Step(command) => command,
+        Request::Batch(batch) => return batch::run(batch, args.dir.as_ref(), out),
+    };
+
     let mut step = Step::new(args, out)?;
-    let result = dispatch(&args.command, &mut step);
+    let result = dispatch(command, &mut step);
     step.finish(result)
 }
 
