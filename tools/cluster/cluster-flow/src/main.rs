@@ -21,6 +21,9 @@
 //! them, into a directory of this run that only root can read. The run removes it. If the
 //! run is killed, the next apply does; the directory of a killed plan stays for six hours.
 //!
+//! A plan of cluster-up for a running cluster sends each host most of its commands in one
+//! request, and these run side by side. An apply sends each command in its turn, as does `-v`.
+//!
 //! With `-v` a flow prints each command line before it runs. The line names your own
 //! files instead of the run's copies, so that you can repeat it. If it uses a file in the
 //! run's directory on a host, first repeat the `ssh-fan copy` of that file.

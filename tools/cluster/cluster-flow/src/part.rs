@@ -4,7 +4,7 @@ use platform::Role;
 
 use crate::hosts::Hosts;
 use crate::outcome::Outcome;
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 /// One job of a flow. `F` holds the flow's options, and the facts that its parts share.
 ///
@@ -39,6 +39,12 @@ pub(crate) trait Part<F> {
     }
 
     fn hosts(&self, run: &Run, flow: &F) -> Hosts;
+
+    /// Returns the commands that `preflight` and `plan` call on a running cluster that matches the document. A plan of
+    /// cluster-up runs them all before the first preflight, so they must change nothing, and need no other to run first.
+    fn queries(&self, _: &Run, _: &F, _: &Hosts) -> Vec<Query> {
+        Vec::new()
+    }
 
     /// Finds out what is to be done, and adds findings for all that would stop it. Changes nothing.
     fn preflight(&self, run: &mut Run, flow: &mut F, hosts: &Hosts) -> Outcome<Self::Checked>;
@@ -144,6 +150,7 @@ pub(crate) trait ListedPart<F> {
     fn required_commands(&self, run: &Run) -> Commands;
     fn applies_key(&self, key: &str) -> bool;
     fn other_names(&self) -> &'static [&'static str];
+    fn expected_queries(&self, run: &Run, flow: &F) -> Vec<Query>;
     fn prepare(&self, run: &mut Run, flow: &mut F) -> Outcome<ReadyPart<'_, F>>;
 }
 
@@ -166,6 +173,10 @@ impl<F, P: Part<F, Checked: 'static>> ListedPart<F> for P {
 
     fn other_names(&self) -> &'static [&'static str] {
         self.subjects()
+    }
+
+    fn expected_queries(&self, run: &Run, flow: &F) -> Vec<Query> {
+        self.queries(run, flow, &self.hosts(run, flow))
     }
 
     fn prepare(&self, run: &mut Run, flow: &mut F) -> Outcome<ReadyPart<'_, F>> {

@@ -40,16 +40,24 @@ pub(crate) trait Process {
 }
 
 /// A command whose reply is still to be read. The default one had nothing to do.
-#[derive(Default)]
-pub(crate) struct Started(Option<Box<dyn Process>>);
+pub(crate) enum Started {
+    Running(Box<dyn Process>),
+    Finished(Reply),
+}
+
+impl Default for Started {
+    fn default() -> Self {
+        Self::Finished(Reply::default())
+    }
+}
 
 impl Started {
-    pub(crate) fn new(process: Box<dyn Process>) -> Self {
-        Self(Some(process))
-    }
-
     pub(crate) fn wait(self) -> Outcome<Reply> {
-        let Some(mut process) = self.0 else { return Ok(Reply::default()) };
+        let mut process = match self {
+            Self::Running(process) => process,
+            Self::Finished(reply) => return Ok(reply),
+        };
+
         let mut text = String::new();
         let mut messages = String::new();
         let status = process.wait(&mut |stream, line| {

@@ -173,14 +173,19 @@ pub(super) fn get<T: DeserializeOwned>(
     kind: &str,
     name: &str,
 ) -> Outcome<Option<T>> {
-    let command = Remote::kubectl(&["-n", namespace, "get", "--ignore-not-found", kind, name]);
-    read(run, kind, command)
+    let command = json_request(&["-n", namespace, "get", "--ignore-not-found", kind, name]);
+    read(run, kind, &command)
 }
 
 /// Returns all objects of a kind that has no namespace; `None` if the API does not answer.
 pub(super) fn list<T: DeserializeOwned>(run: &mut Run, kind: &str) -> Outcome<Option<Vec<T>>> {
-    let list: Option<List<T>> = read(run, kind, Remote::kubectl(&["get", kind]))?;
+    let list: Option<List<T>> = read(run, kind, &list_command(kind))?;
     Ok(list.map(|list| list.items))
+}
+
+/// Returns the command of [`list`].
+pub(super) fn list_command(kind: &str) -> Remote {
+    json_request(&["get", kind])
 }
 
 /// Returns the objects of this name in all namespaces; `None` if the API does not answer.
@@ -189,13 +194,17 @@ pub(super) fn list_named<T: DeserializeOwned>(
     kind: &str,
     name: &str,
 ) -> Outcome<Option<Vec<T>>> {
-    let command = Remote::kubectl(&["get", kind, "-A", "--field-selector", &format!("metadata.name={name}")]);
-    let list: Option<List<T>> = read(run, kind, command)?;
+    let command = json_request(&["get", kind, "-A", "--field-selector", &format!("metadata.name={name}")]);
+    let list: Option<List<T>> = read(run, kind, &command)?;
     Ok(list.map(|list| list.items))
 }
 
-fn read<T: DeserializeOwned>(run: &mut Run, kind: &str, command: Remote) -> Outcome<Option<T>> {
-    let Some(output) = run.try_output(&run.seed(), &command.args(["-o", "json"]))? else { return Ok(None) };
+fn json_request(args: &[&str]) -> Remote {
+    Remote::kubectl(args).args(["-o", "json"])
+}
+
+fn read<T: DeserializeOwned>(run: &mut Run, kind: &str, command: &Remote) -> Outcome<Option<T>> {
+    let Some(output) = run.try_output(&run.seed(), command)? else { return Ok(None) };
     Ok(parse(kind, &output)?)
 }
 

@@ -22,11 +22,13 @@ machine() {
 
 # flags: prints the flags of the control plane by which its safe defaults show, each after the name of its pod.
 flags() {
-  local pod names='audit-policy-file|encryption-provider-config|admission-control-config-file|kubelet-certificate-authority'
+  local pod flag names='audit-policy-file|encryption-provider-config|admission-control-config-file|kubelet-certificate-authority'
   names+='|oidc-groups-(claim|prefix)|service-account-extend-token-expiration|profiling'
+  [ -d /etc/kubernetes/manifests ] || return 0
   for pod in apiserver controller-manager scheduler; do
-    grep -ohsE -- "--($names)=[[:alnum:]/._:-]*" /etc/kubernetes/manifests/{"kube-$pod.yaml",".kube-$pod.yaml.stopped"} |
-      sed "s/^/ $pod/" | tr -d '\n' || true
+    while read -r flag; do
+      printf ' %s' "$pod$flag"
+    done < <(grep -ohsE -- "--($names)=[[:alnum:]/._:-]*" /etc/kubernetes/manifests/{"kube-$pod.yaml",".kube-$pod.yaml.stopped"})
   done
 }
 
@@ -126,11 +128,13 @@ link() {
   echo '{"record":"linked"}'
 }
 
-# find_step ID DIR VERSION: links the first node-step that runs here into the run's directory. A copied one may be for
-# another architecture.
+# find_step ID DIR VERSION [CHECK ARG…]: links the first node-step that runs here into the run's directory. A copied one
+# may be for another architecture. If the function CHECK has findings, it only prints those.
 find_step() {
-  local path version found="" is_current=false is_beside=false
+  local path version findings="" found="" is_current=false is_beside=false
+  [ $# = 3 ] || findings=$("${@:4}")
   create "$1"
+  [ -z "$findings" ] || { printf '%s\n' "$findings" && return; }
   for path in "$2/node-step" $(PATH=$PATH:/usr/local/bin type -aP node-step); do
     version=$("$path" --version 2>/dev/null) || continue
     found=$path

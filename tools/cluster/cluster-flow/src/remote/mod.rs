@@ -49,7 +49,7 @@ pub(crate) enum Negative {
     Answer,
 }
 
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) enum Program {
     /// One of Bareplane's commands.
     Command(&'static str),
@@ -235,6 +235,16 @@ impl Remote {
             }
             _ => {}
         }
+    }
+
+    /// Whether a host would run the same program with the same arguments and input for both.
+    pub(crate) fn has_same_line(&self, other: &Self) -> bool {
+        self.program == other.program && self.args == other.args && self.stdin == other.stdin
+    }
+
+    /// Returns the files that the arguments name.
+    pub(crate) fn files(&self) -> impl Iterator<Item = &HostFile> {
+        self.args.iter().filter_map(|arg| if let Arg::File(_, file) = arg { Some(file) } else { None })
     }
 
     pub(crate) fn render_args(&self, run_dir: &str) -> Vec<String> {

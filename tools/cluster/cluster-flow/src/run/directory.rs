@@ -33,6 +33,10 @@ impl HostDirs {
         self.id += "-locked";
     }
 
+    pub(super) fn mark_sent<'a>(&mut self, file: &HostFile, hosts: impl IntoIterator<Item = &'a str>) {
+        self.sent.entry(file.clone()).or_default().extend(hosts.into_iter().map(str::to_owned));
+    }
+
     pub(crate) fn path(&self) -> String {
         format!("{SHARED_DIR}/run-{}", self.id)
     }
@@ -48,6 +52,7 @@ impl Run {
         let file = HostFile(name.to_owned());
         self.work.write(&file.local_name(), content)?;
         self.host_dirs.sent.remove(&file);
+        self.prefetched.forget_readers(&file);
         Ok(file)
     }
 
@@ -88,7 +93,7 @@ impl Run {
             let target = if let [file] = batch { file.name() } else { batch[0].parent() };
             self.copy(&hosts, &sources, &format!("{}/{target}", self.host_dirs.path()))?;
             for file in batch {
-                self.host_dirs.sent.entry(file.clone()).or_default().extend(hosts.names().map(str::to_owned));
+                self.host_dirs.mark_sent(file, hosts.names());
             }
         }
 
@@ -97,14 +102,10 @@ impl Run {
 
     /// Sends the files that a command's arguments name.
     pub(crate) fn provide_files(&mut self, hosts: &Hosts, command: &Remote) -> Outcome {
-        let mut files = Vec::new();
-        for arg in &command.args {
-            match arg {
-                Arg::File(_, file) => files.push(file.clone()),
-                Arg::InRunDir(_) => self.create_host_dirs(hosts)?,
-                Arg::Word(_) | Arg::NoTimeout => {}
-            }
+        if command.args.iter().any(|arg| matches!(arg, Arg::InRunDir(_))) {
+            self.create_host_dirs(hosts)?;
         }
+        let files: Vec<_> = command.files().cloned().collect();
         self.send(hosts, &files)
     }
 

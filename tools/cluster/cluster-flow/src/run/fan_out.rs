@@ -8,6 +8,11 @@ use crate::remote::{HostFile, Negative, Program, Remote};
 use crate::reply::{HostResult, Reply};
 use crate::system::Started;
 
+/// The option with which ssh-fan passes a command's records on.
+pub(super) const RECORDS: &str = "--records";
+/// Lifts ssh-fan's limit for other output to that for records.
+pub(super) const LARGE_OUTPUT: &[&str] = &["--limit-output", "67108864"];
+
 /// A command that is running on hosts.
 pub(crate) struct RemoteCall {
     pub(crate) started: Started,
@@ -21,6 +26,14 @@ impl Run {
     pub(crate) fn step(&mut self, hosts: &Hosts, command: &Remote) -> Outcome {
         let reply = self.try_on(hosts, command, command.negative)?;
         self.pass_on(&reply)
+    }
+
+    /// Runs these steps one after the other.
+    pub(crate) fn steps(&mut self, steps: &[(Hosts, Remote)]) -> Outcome {
+        for (hosts, command) in steps {
+            self.step(hosts, command)?;
+        }
+        Ok(())
     }
 
     /// Runs a command whose status 1 is an answer, and returns its records.
@@ -37,7 +50,7 @@ impl Run {
 
     /// Starts a command that prints records, so that another can run meanwhile.
     pub(crate) fn start_on(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<RemoteCall> {
-        let command = command.clone().fan_options(&["--records"]);
+        let command = command.clone().fan_options(&[RECORDS]);
         let started = self.start_fan_out(hosts, &command)?;
         Ok(RemoteCall { started, command, hosts: self.available(hosts) })
     }
@@ -57,7 +70,7 @@ impl Run {
 
     /// Runs a command on one host, and returns its result with the output. Prints nothing.
     pub(crate) fn result_of(&mut self, host: &Hosts, command: &Remote) -> Outcome<HostResult> {
-        let reply = self.fan_out(host, &command.clone().fan_options(&["--limit-output", "67108864"]))?;
+        let reply = self.fan_out(host, &command.clone().fan_options(LARGE_OUTPUT))?;
         let Some(result) = reply.results()?.pop() else {
             self.report.messages(&reply.messages);
             return Err(Stop::Status(3));
@@ -96,9 +109,14 @@ impl Run {
     }
 
     fn start_fan_out(&mut self, hosts: &Hosts, command: &Remote) -> Outcome<Started> {
-        if self.available(hosts).is_empty() {
+        let available = self.available(hosts);
+        if available.is_empty() {
             return Ok(Started::default());
         }
+        if let Some(reply) = self.prefetched.take(&available, command) {
+            return Ok(Started::Finished(reply));
+        }
+
         self.provide_programs(hosts, command)?;
         let mut command = command.clone();
         command.pass_document_on_stdin(self.local_path(&HostFile::document()));
@@ -116,15 +134,23 @@ impl Run {
     ) -> cli::Result<(&'static str, Vec<String>)> {
         let mut args = command.fan_options.clone();
         args.extend(command.stdin.iter().flat_map(|path| ["--stdin".to_owned(), path.clone()]));
-        let (verb, program) = match &command.program {
-            Program::Script(text) => ("script", vec![self.work.write_unique("script", text)?]),
-            Program::System(name) => ("run", words(&["--", name])),
-            Program::Command(name) => ("run", words(&["--", &format!("{}/{name}", self.commands_dir())])),
-            Program::NodeStep { .. } => {
-                ("run", [words(&["--"]), self.node_step_words(hosts, command)].concat())
-            }
+
+        let line = self.command_words(hosts, command)?;
+        if matches!(command.program, Program::Script(_)) {
+            return Ok(("script", [args, line].concat()));
+        }
+        Ok(("run", [args, words(&["--"]), line].concat()))
+    }
+
+    /// Returns the program, or the local file of a script, and its arguments.
+    pub(super) fn command_words(&self, hosts: &Hosts, command: &Remote) -> cli::Result<Vec<String>> {
+        let program = match &command.program {
+            Program::Script(text) => vec![self.work.write_unique("script", text)?],
+            Program::System(name) => words(&[name]),
+            Program::Command(name) => vec![format!("{}/{name}", self.commands_dir())],
+            Program::NodeStep { .. } => self.node_step_words(hosts, command),
         };
-        Ok((verb, [args, program, command.render_args(&self.host_dirs.path())].concat()))
+        Ok([program, command.render_args(&self.host_dirs.path())].concat())
     }
 
     pub(super) fn ssh_fan(&self, hosts: &Hosts, verb: &str, args: &[String]) -> Outcome<Started> {

@@ -50,7 +50,7 @@ impl Run {
     /// Starts a program without a trace.
     pub(crate) fn start_program(&self, words: &[String], stdin: Option<&str>) -> Outcome<Started> {
         self.require_programs(&[&words[0]])?;
-        Ok(Started::new(self.system.start(words, stdin)?))
+        Ok(Started::Running(self.system.start(words, stdin)?))
     }
 
     /// Runs a program, whatever its status, and prints nothing.

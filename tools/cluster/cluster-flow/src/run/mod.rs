@@ -12,6 +12,7 @@ mod history;
 mod identity;
 mod local;
 mod login;
+mod prefetch;
 mod programs;
 mod results;
 mod roll;
@@ -29,6 +30,8 @@ use self::directory::HostDirs;
 use self::fan_out::RemoteCall;
 use self::history::History;
 pub(crate) use self::local::install_hint;
+use self::prefetch::Prefetched;
+pub(crate) use self::prefetch::Query;
 pub(crate) use self::roll::Roll;
 use crate::document::Document;
 use crate::findings::Findings;
@@ -54,6 +57,7 @@ pub(crate) struct Run {
     pub(crate) history: History,
     pub(crate) work: WorkDir,
     pub(crate) host_dirs: HostDirs,
+    prefetched: Prefetched,
     /// All hosts of the document, including those that are unavailable.
     pub(crate) inventory: Hosts,
     /// The workers without which the run continues.
@@ -92,6 +96,7 @@ impl Run {
             findings: Findings::default(),
             history: History::new(),
             host_dirs: HostDirs::new(work.id()),
+            prefetched: Prefetched::default(),
             inventory: Hosts::from_document(platform, options.select.as_deref(), max_risk)?,
             left_out: BTreeMap::new(),
             has_logged_in: false,

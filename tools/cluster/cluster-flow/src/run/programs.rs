@@ -11,8 +11,8 @@ use super::Run;
 use crate::hosts::Hosts;
 use crate::options::words;
 use crate::outcome::Outcome;
-use crate::remote::{Negative, Program, Remote};
-use crate::reply::Reply;
+use crate::remote::{Arg, Negative, Program, Remote};
+use crate::reply::{HostFinding, Reply};
 
 const INSTALL_DIR: &str = "/usr/local/bin";
 
@@ -48,6 +48,10 @@ struct NodeStep {
 }
 
 impl Programs {
+    fn has(&self, host: &str, location: Location, name: &'static str) -> bool {
+        self.present.get(&(location, name)).is_some_and(|hosts| hosts.contains(host))
+    }
+
     /// Returns the hosts that lack any of these commands, and the commands that any of these hosts lacks.
     fn lacking(
         &self,
@@ -55,8 +59,7 @@ impl Programs {
         location: Location,
         names: &[&'static str],
     ) -> (Hosts, Vec<&'static str>) {
-        let lacks =
-            |host: &str, name| self.present.get(&(location, name)).is_none_or(|hosts| !hosts.contains(host));
+        let lacks = |host: &str, name| !self.has(host, location, name);
         let names: Vec<_> =
             names.iter().copied().filter(|name| hosts.names().any(|host| lacks(host, name))).collect();
         (hosts.filter(|host| names.iter().any(|name| lacks(host.name(), name))), names)
@@ -196,15 +199,54 @@ impl Run {
     }
 
     /// Finds a node-step that runs on each host. Returns the hosts that have none of this release.
-    pub(crate) fn find_node_step(&mut self, hosts: &Hosts, commands_dir: &str) -> Outcome<Hosts> {
+    fn find_node_step(&mut self, hosts: &Hosts, commands_dir: &str) -> Outcome<Hosts> {
         let known = &self.host_dirs.programs.node_steps;
         let hosts = &self.available(hosts).filter(|host| !known.contains_key(host.name()));
-        let command = self.in_host_dir(hosts, "find_step").arg(commands_dir).arg(env!("CARGO_PKG_VERSION"));
-        let found: Vec<NodeStep> = self.script_records(hosts, &command, "node-step")?;
+        let command = self.find_step_command(hosts, commands_dir);
+        let found = self.script_records(hosts, &command, "node-step")?;
+        Ok(self.add_node_steps(hosts, found))
+    }
+
+    /// Runs a check of `host.sh`, given as its name and arguments, and looks for node-step in the same request. Returns
+    /// the check's findings, or else one for each host that has no node-step of this release.
+    pub(crate) fn check_commands(&mut self, hosts: &Hosts, check: Vec<Arg>) -> Outcome<Vec<HostFinding>> {
+        let command = self.find_step_command(hosts, &self.commands_dir()).args(check);
+        let reply = self.try_on(hosts, &command, Negative::Failure)?;
+        if reply.status != 0 {
+            return self.stop_with(&Reply { text: reply.without("node-step").join("\n"), ..reply });
+        }
+
+        let findings = reply.findings()?;
+        if !findings.is_empty() {
+            return Ok(findings);
+        }
+
+        let outdated = self.add_node_steps(hosts, reply.records("node-step")?);
+        let why = "its node-step is missing or of another release";
+        let fix = "install this release on the host";
+        Ok(outdated.names().map(|name| self.finding(name, "commands", why, fix)).collect())
+    }
+
+    fn find_step_command(&mut self, hosts: &Hosts, commands_dir: &str) -> Remote {
+        self.in_host_dir(hosts, "find_step").arg(commands_dir).arg(env!("CARGO_PKG_VERSION"))
+    }
+
+    /// Returns the hosts whose node-step is of another release.
+    fn add_node_steps(&mut self, hosts: &Hosts, found: Vec<NodeStep>) -> Hosts {
         let outdated =
             hosts.named(found.iter().filter(|step| !step.is_current).map(|step| step.host.as_str()));
         self.host_dirs.programs.node_steps.extend(found.into_iter().map(|step| (step.host.clone(), step)));
-        Ok(outdated)
+        outdated
+    }
+
+    /// Whether the host has the command's programs already, and beside them the node-step of this release.
+    pub(super) fn can_run_batch(&self, host: &str, command: &Remote) -> bool {
+        let programs = &self.host_dirs.programs;
+        let has_node_step =
+            programs.node_steps.get(host).is_some_and(|step| step.is_beside && step.is_current);
+        let has_copies =
+            command.commands.iter().all(|name| programs.has(host, self.location_of(command), name));
+        has_node_step && (self.options.commands.is_some() || has_copies)
     }
 
     /// Returns the words that start node-step, with Bareplane's commands first in its `PATH`.

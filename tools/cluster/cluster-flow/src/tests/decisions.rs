@@ -170,11 +170,7 @@ fn the_command_and_the_role_decide_whether_a_failure_ends_the_run() {
     ] {
         let lab = running.fork().respond(command, status, records);
         let finished = lab.run(DOCUMENT, &format!("cluster-up {verb}"));
-        assert_eq!(
-            (finished.status, !lab.ran("backup-timer").is_empty()),
-            (status, continues),
-            "{verb} {command}"
-        );
+        assert_eq!((finished.status, !lab.ran("--vip ").is_empty()), (status, continues), "{verb} {command}");
     }
 }
 

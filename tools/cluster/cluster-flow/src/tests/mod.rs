@@ -1,5 +1,5 @@
 //! Runs the flows against a simulated site. `operations` disturbs them at each step; `histories` edits the
-//! document many times; `decisions` tests single rules.
+//! document many times; `decisions` tests single rules; `prefetch` compares plans with and without it.
 
 mod decisions;
 mod histories;
@@ -7,6 +7,7 @@ mod hosts;
 mod identity;
 mod keys;
 mod operations;
+mod prefetch;
 mod site;
 
 use std::cell::{Cell, RefCell};

@@ -124,6 +124,7 @@ impl Site {
             let response = match words[1] {
                 "copy" => self.copy(host, &after(|word| word == "--host-timeout")[1..]),
                 "script" => self.host_script(host, line, after(|word| word.contains("/script-"))),
+                _ if words.contains(&"batch") => self.batch(host, after(|word| word == "--"), &stdin),
                 _ => self.command(host, after(|word| word == "--"), &stdin),
             };
 
@@ -220,6 +221,32 @@ impl Site {
             }
         };
         Response::records(0, &[record])
+    }
+
+    /// Runs `node-step batch`.
+    fn batch(&mut self, host: &str, line: &[&str], stdin: &str) -> Response {
+        let [_, "--dir", run_dir, "batch", "--", words @ ..] = line else { panic!("no batch: {line:?}") };
+        if let Some(response) = self.prepared_response(host, &["batch"]) {
+            return response;
+        }
+
+        let request: Value = serde_json::from_str(stdin).unwrap();
+        for (name, base64) in request["files"].as_object().unwrap() {
+            let content = data_encoding::BASE64.decode(base64.as_str().unwrap().as_bytes()).unwrap();
+            let content = String::from_utf8(content).unwrap();
+            if let Some(transcript) = &mut self.transcript {
+                *transcript += &content;
+            }
+            self.cluster.host(host).files.insert(format!("{run_dir}/{name}"), content);
+        }
+
+        let mut outputs = Vec::new();
+        for command in words.split(|word| *word == ";") {
+            assert!(!command.contains(&"apply"), "{command:?} runs ahead of its turn");
+            let response = self.command(host, command, request["document"].as_str().unwrap());
+            outputs.push(json!({"status": response.status, "stdout": response.stdout, "stderr": ""}));
+        }
+        Response::text(json!(outputs).to_string())
     }
 
     /// Runs a command, whose program and files must be on the host.

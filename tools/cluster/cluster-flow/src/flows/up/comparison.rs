@@ -8,7 +8,7 @@ use crate::hosts::Hosts;
 use crate::outcome::{Outcome, Verb};
 use crate::remote::Remote;
 use crate::reply::HostFinding;
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 pub(super) struct Comparison {
     /// The name of a roll that an earlier run has left unfinished.
@@ -52,17 +52,33 @@ impl Comparison {
 /// Returns the differences between these nodes and the documents.
 pub(super) fn compare_settings(run: &mut Run, up: &Up, nodes: &Hosts) -> Outcome<Vec<HostFinding>> {
     run.send(nodes, up.kubeadm.files())?;
+    let mut calls = Vec::new();
+    for (hosts, command) in settings_queries(up, nodes) {
+        calls.push(run.start_on(&hosts, &command)?);
+    }
+
+    let mut findings = Vec::new();
+    for call in calls {
+        findings.extend(run.finish_query(call)?.findings()?);
+    }
+    Ok(findings)
+}
+
+fn settings_queries(up: &Up, nodes: &Hosts) -> Vec<Query> {
     let plan = |name| {
         Remote::command(name, Verb::Plan)
             .args(up.kubeadm.node_args())
             .hiding_messages(kubeadm::is_finding_count)
     };
-    let of_planes = run.start_on(&nodes.control_planes(), &plan("kubeadm-init"))?;
-    let of_workers = run.start_on(&nodes.workers(), &plan("kubeadm-join"))?;
+    vec![(nodes.control_planes(), plan("kubeadm-init")), (nodes.workers(), plan("kubeadm-join"))]
+}
 
-    let mut findings = run.finish_query(of_planes)?.findings()?;
-    findings.extend(run.finish_query(of_workers)?.findings()?);
-    Ok(findings)
+/// Returns the commands by which [`Comparison::make`] compares the settings of a running cluster.
+pub(super) fn queries(run: &Run, up: &Up) -> Vec<Query> {
+    if up.selection.has_only(&[&Verify]) || up.selection.has_only(&[&Repositories, &Packages]) {
+        return Vec::new();
+    }
+    settings_queries(up, &run.selected().joined())
 }
 
 /// A node may not join with a newer minor version than a running control plane has.

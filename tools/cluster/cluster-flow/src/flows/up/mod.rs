@@ -301,6 +301,7 @@ impl Up {
         defaults::settle(run, &self.selection, self.applied.platform.as_ref())?;
         self.is_runnable = prerequisites::check_host_commands(run, self, parts)?;
         if self.is_runnable {
+            self.prefetch(run, parts)?;
             self.applied.compare(run);
             machines::check(run, self)?;
             sources::check_and_complete(run, self)?;
@@ -312,6 +313,20 @@ impl Up {
 
         prerequisites::check_new_cluster(run, &self.selection);
         Ok(())
+    }
+
+    /// Lets the hosts of a running cluster answer the queries of a plan, all at once.
+    fn prefetch(&self, run: &mut Run, parts: &Parts<Self>) -> Outcome {
+        if !run.is_plan() || !run.is_running() || !run.has_logins() {
+            return Ok(());
+        }
+
+        let mut queries = sources::queries(run, self);
+        queries.extend(comparison::queries(run, self));
+        for part in parts.iter().filter(|part| part.takes_part(run)) {
+            queries.extend(part.expected_queries(run, self));
+        }
+        run.prefetch(&queries)
     }
 
     fn parts<'a>(&self, run: &Run, kubeconfig: &'a parts::Kubeconfig) -> Vec<&'a dyn ListedPart<Self>> {

@@ -10,7 +10,7 @@ use super::sources::Nodes;
 use crate::hosts::Hosts;
 use crate::outcome::Outcome;
 use crate::part::{Commands, ListedPart, Parts};
-use crate::remote::Remote;
+use crate::remote::Arg;
 use crate::run::{Run, install_hint};
 
 /// Refuses a document with a danger, or on which a selected part would fail. Warns of settings that may fail later.
@@ -100,26 +100,16 @@ pub(super) fn check_host_commands(run: &mut Run, up: &Up, parts: &Parts<Up>) -> 
         }
         let needed = commands.iter().flat_map(|commands| &commands.remote);
         let words = needed.map(|(role, name)| role.map_or_default(|role| format!("{}:", role.name())) + name);
-        Remote::host_script("commands").args([&dir, "{roles}"]).args(words)
+        ["commands", &dir, "{roles}"].map(Arg::from).into_iter().chain(words.map(Arg::from)).collect()
     } else {
         let present: Vec<_> =
             INSTALLED_COMMANDS.iter().copied().filter(|name| run.system.find(name).is_some()).collect();
         run.link_installed(&hosts, &present)?;
         run.provide_commands(&hosts, &["node-step"])?;
-        Remote::host_script("runnable").arg(format!("{dir}/node-step"))
+        vec!["runnable".into(), format!("{dir}/node-step").into()]
     };
 
-    let mut findings = run.query(&hosts, &check)?.findings()?;
-    if findings.is_empty() {
-        let outdated = run.find_node_step(&hosts, &dir)?;
-        let why = "its node-step is missing or of another release";
-        findings.extend(
-            outdated
-                .names()
-                .map(|name| run.finding(name, "commands", why, "install this release on the host")),
-        );
-    }
-
+    let findings = run.check_commands(&hosts, check)?;
     let is_runnable = findings.is_empty();
     run.findings.missing.extend(findings);
     Ok(is_runnable)

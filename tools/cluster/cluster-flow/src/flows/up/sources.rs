@@ -12,7 +12,7 @@ use crate::outcome::{Outcome, Stop, Verb};
 use crate::part::ListedPart;
 use crate::remote::{Arg, HostFile, NO_TIME_LIMIT, Remote};
 use crate::reply::HostFinding;
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 #[derive(clap::Args)]
 pub(super) struct SourceArgs {
@@ -278,8 +278,21 @@ pub(super) fn check_and_complete(run: &mut Run, up: &mut Up) -> Outcome {
     Ok(())
 }
 
+/// Returns the commands by which [`check_and_complete`] checks the joined nodes and the balancers.
+pub(super) fn queries(run: &Run, up: &Up) -> Vec<Query> {
+    let hosts = run.selected();
+    let groups = [(hosts.joined(), Some(Nodes::Joined)), (hosts.balancers().without(&hosts.nodes()), None)];
+    groups.into_iter().filter_map(|(hosts, nodes)| Some((hosts, check_command(run, up, nodes)?))).collect()
+}
+
 /// Checks the keys, and that the repositories will have the packages that the hosts lack.
 fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -> Outcome<Vec<HostFinding>> {
+    let Some(command) = check_command(run, up, nodes) else { return Ok(Vec::new()) };
+    Ok(run.query(hosts, &command)?.findings()?)
+}
+
+/// Returns `None` if the selected parts leave nothing to check.
+fn check_command(run: &Run, up: &Up, nodes: Option<Nodes>) -> Option<Remote> {
     let mut roles = Vec::new();
     if up.selects(&Packages) {
         roles.push("{roles}");
@@ -298,7 +311,7 @@ fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -
         _ => Vec::new(),
     };
     if roles.is_empty() && setup.is_empty() {
-        return Ok(Vec::new());
+        return None;
     }
 
     let containerd = if nodes.is_some() { up.sources.containerd(run) } else { String::new() };
@@ -306,7 +319,7 @@ fn check_packages(run: &mut Run, up: &Up, hosts: &Hosts, nodes: Option<Nodes>) -
         .using(if setup.is_empty() { &[] } else { &["repo-setup"] })
         .args(["{name}", &roles, "{kubernetes}", &containerd])
         .args(setup);
-    Ok(run.query(hosts, &command.timeout(NO_TIME_LIMIT))?.findings()?)
+    Some(command.timeout(NO_TIME_LIMIT))
 }
 
 pub(super) fn minor(version: &str) -> u64 {

@@ -7,7 +7,7 @@ use crate::hosts::Hosts;
 use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, Remote};
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 pub(super) struct BackupTimer;
 
@@ -28,6 +28,10 @@ impl Part<Up> for BackupTimer {
 
     fn hosts(&self, run: &Run, _: &Up) -> Hosts {
         run.selected().control_planes()
+    }
+
+    fn queries(&self, run: &Run, _: &Up, hosts: &Hosts) -> Vec<Query> {
+        vec![(hosts.clone(), command(run, Verb::Plan))]
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {

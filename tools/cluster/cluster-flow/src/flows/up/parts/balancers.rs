@@ -11,7 +11,7 @@ use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{CA_CERTIFICATE, Remote};
 use crate::reply::HostResult;
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 const COMMANDS: &[&str] = &["lb-render", "lb-apply", "ha-vipcheck", "ha-notify"];
 
@@ -56,6 +56,13 @@ impl Part<Up> for Balancers {
         run.selected().balancers()
     }
 
+    fn queries(&self, run: &Run, _: &Up, hosts: &Hosts) -> Vec<Query> {
+        if hosts.is_empty() {
+            return Vec::new();
+        }
+        vec![(run.seed(), create_ca(Verb::Plan)), (hosts.clone(), set_up(run, Verb::Plan))]
+    }
+
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {
         // A balancer that is unavailable may be the holder.
         let balancers = run.inventory.balancers();
@@ -69,7 +76,7 @@ impl Part<Up> for Balancers {
         if hosts.is_empty() {
             return Ok(());
         }
-        create_ca(run, Verb::Plan)?;
+        run.step(&run.seed(), &create_ca(Verb::Plan))?;
         run.step(hosts, &set_up(run, Verb::Plan))
     }
 
@@ -82,7 +89,7 @@ impl Part<Up> for Balancers {
         let seed_ca = seed.iter().find_map(Host::ca);
         let lacking = hosts.filter(|host| host.ca().is_none() || host.ca() != seed_ca);
         if !lacking.is_empty() {
-            create_ca(run, Verb::Apply)?;
+            run.step(&seed, &create_ca(Verb::Apply))?;
             let ca = run.output(&seed, &Remote::system("cat").arg(CA_CERTIFICATE))?;
             run.copy(&lacking, &[run.work.write_with_mode("ca.crt", ca.as_bytes(), 0o644)?], CA_CERTIFICATE)?;
         }
@@ -108,9 +115,9 @@ fn changes_adverts(run: &Run, up: &Up, holders: &Hosts) -> bool {
         || run.platform().all_vips().any(|vip| !held.contains(&&vip))
 }
 
-fn create_ca(run: &mut Run, verb: Verb) -> Outcome {
+fn create_ca(verb: Verb) -> Remote {
     let commands: &[_] = if verb == Verb::Apply { &["kubeadm-init"] } else { &[] };
-    run.step(&run.seed(), &Remote::node_step("ca", verb).arg("{name}").using(commands))
+    Remote::node_step("ca", verb).arg("{name}").using(commands)
 }
 
 fn set_up(run: &Run, verb: Verb) -> Remote {

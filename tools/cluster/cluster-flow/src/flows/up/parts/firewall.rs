@@ -8,7 +8,7 @@ use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::Remote;
 use crate::reply::Hosted;
-use crate::run::Run;
+use crate::run::{Query, Run};
 use records::host_files::FIREWALL_RULES;
 
 const STEP: &str = "firewall";
@@ -30,6 +30,10 @@ impl Part<Up> for Firewall {
         if up.selects(&NodePreparation) { run.selected() } else { Hosts::default() }
     }
 
+    fn queries(&self, run: &Run, _: &Up, hosts: &Hosts) -> Vec<Query> {
+        plan_steps(run, hosts)
+    }
+
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome {
         if run.platform().firewall.is_none() || up.comparison.is_none() {
             return Ok(());
@@ -42,10 +46,7 @@ impl Part<Up> for Firewall {
     }
 
     fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
-        if run.platform().firewall.is_some() {
-            run.step(hosts, &install_nft(Verb::Plan))?;
-        }
-        run.step(hosts, &Remote::node_step(STEP, Verb::Plan))
+        run.steps(&plan_steps(run, hosts))
     }
 
     fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
@@ -65,6 +66,15 @@ impl Part<Up> for Firewall {
         let lockout_fix = "add the port on which sshd listens to firewall.open";
         Trial { change: Remote::node_step(STEP, Verb::Apply), lockout_fix, needs_traffic }.apply(run, &hosts)
     }
+}
+
+fn plan_steps(run: &Run, hosts: &Hosts) -> Vec<(Hosts, Remote)> {
+    let mut steps = Vec::new();
+    if run.platform().firewall.is_some() {
+        steps.push((hosts.clone(), install_nft(Verb::Plan)));
+    }
+    steps.push((hosts.clone(), Remote::node_step(STEP, Verb::Plan)));
+    steps
 }
 
 fn install_nft(verb: Verb) -> Remote {

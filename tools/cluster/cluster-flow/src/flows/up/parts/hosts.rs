@@ -5,7 +5,7 @@ use crate::hosts::Hosts;
 use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 pub(super) struct HostsFile;
 
@@ -24,15 +24,23 @@ impl Part<Up> for HostsFile {
         run.selected()
     }
 
+    fn queries(&self, _: &Run, _: &Up, hosts: &Hosts) -> Vec<Query> {
+        vec![(hosts.clone(), command(Verb::Plan))]
+    }
+
     fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
         Ok(())
     }
 
     fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
-        run.step(hosts, &Remote::command("hosts-render", Verb::Plan).for_host())
+        run.step(hosts, &command(Verb::Plan))
     }
 
     fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
-        run.step(hosts, &Remote::command("hosts-render", Verb::Apply).for_host().tolerating_findings())
+        run.step(hosts, &command(Verb::Apply).tolerating_findings())
     }
+}
+
+fn command(verb: Verb) -> Remote {
+    Remote::command("hosts-render", verb).for_host()
 }

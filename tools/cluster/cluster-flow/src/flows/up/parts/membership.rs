@@ -14,7 +14,7 @@ use crate::outcome::Outcome;
 use crate::part::Part;
 use crate::remote::Remote;
 use crate::reply::Hosted;
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 const REGISTRATION_TIMEOUT: Duration = Duration::from_mins(1);
@@ -32,6 +32,13 @@ impl Part<Up> for Membership {
 
     fn hosts(&self, run: &Run, up: &Up) -> Hosts {
         if up.selects(&Join) && up.comparison.is_some() { run.selected().joined() } else { Hosts::default() }
+    }
+
+    fn queries(&self, run: &Run, up: &Up, _: &Hosts) -> Vec<Query> {
+        if !up.selects(&Join) || run.selected().joined().is_empty() {
+            return Vec::new();
+        }
+        vec![(run.seed(), api::list_command("nodes"))]
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Hosts> {

@@ -7,7 +7,7 @@ use crate::hosts::Hosts;
 use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, NO_TIME_LIMIT, Remote};
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 pub(in crate::flows::up) struct NodePreparation;
 
@@ -42,20 +42,24 @@ impl Part<Up> for NodePreparation {
         run.selected()
     }
 
+    fn queries(&self, run: &Run, _: &Up, hosts: &Hosts) -> Vec<Query> {
+        steps(run, hosts, Verb::Plan)
+    }
+
     fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
         Ok(())
     }
 
     fn plan(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
-        prepare(run, hosts, Verb::Plan)
+        run.steps(&steps(run, hosts, Verb::Plan))
     }
 
     fn apply(&self, run: &mut Run, _: &mut Up, hosts: &Hosts, (): ()) -> Outcome {
-        prepare(run, hosts, Verb::Apply)
+        run.steps(&steps(run, hosts, Verb::Apply))
     }
 }
 
-fn prepare(run: &mut Run, hosts: &Hosts, verb: Verb) -> Outcome {
+fn steps(run: &Run, hosts: &Hosts, verb: Verb) -> Vec<(Hosts, Remote)> {
     let node_prep = || {
         Remote::command("node-prep", verb)
             .for_host()
@@ -63,11 +67,13 @@ fn prepare(run: &mut Run, hosts: &Hosts, verb: Verb) -> Outcome {
             .arg(Arg::NoTimeout)
             .timeout(NO_TIME_LIMIT)
     };
-    run.step(&hosts.filter(|host| host.is_node() || host.has_role(Role::Etcd)), &node_prep())?;
 
-    run.step(&hosts.balancers(), &node_prep().args(["--only", "firewall,hostname,time"]))?;
+    let mut steps = vec![
+        (hosts.filter(|host| host.is_node() || host.has_role(Role::Etcd)), node_prep()),
+        (hosts.balancers(), node_prep().args(["--only", "firewall,hostname,time"])),
+    ];
     if run.platform().defaults.selinux == Selinux::Permissive {
-        run.step(&hosts.balancers().without(&hosts.nodes()), &node_prep().args(["--only", "selinux"]))?;
+        steps.push((hosts.balancers().without(&hosts.nodes()), node_prep().args(["--only", "selinux"])));
     }
-    Ok(())
+    steps
 }

@@ -8,7 +8,7 @@ use crate::hosts::Hosts;
 use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::{NO_TIME_LIMIT, Remote};
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 pub(in crate::flows::up) struct Packages;
 
@@ -25,6 +25,10 @@ impl Part<Up> for Packages {
         super::upgrade::without_planned(run, up, &hosts)
     }
 
+    fn queries(&self, run: &Run, up: &Up, hosts: &Hosts) -> Vec<Query> {
+        [containerd_steps(run, up, hosts, Verb::Plan), other_steps(hosts, Verb::Plan)].concat()
+    }
+
     fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
         Ok(())
     }
@@ -39,14 +43,29 @@ impl Part<Up> for Packages {
 }
 
 fn install(run: &mut Run, up: &Up, hosts: &Hosts, verb: Verb) -> Outcome {
-    let step = |name| Remote::node_step(name, verb).timeout(NO_TIME_LIMIT);
-    run.step(&hosts.new_nodes(), &step("containerd").arg(up.sources.containerd(run)))?;
-    // A node that has joined gets another version only in the rolling upgrade.
-    run.step(&hosts.joined(), &step("containerd"))?;
+    run.steps(&containerd_steps(run, up, hosts, verb))?;
     // repo-setup holds Docker's containerd at the version that is now installed.
     if verb == Verb::Apply && up.selects(&Repositories) && up.sources.docker_key.path().is_some() {
-        repositories::set_up(run, up, &hosts.new_nodes(), verb)?;
+        run.steps(&repositories::steps(up, &hosts.new_nodes(), verb))?;
     }
-    run.step(&hosts.balancers(), &step("programs").arg("/usr/sbin/haproxy,/usr/sbin/keepalived"))?;
-    run.step(&hosts.nodes(), &step("packages"))
+    run.steps(&other_steps(hosts, verb))
+}
+
+fn containerd_steps(run: &Run, up: &Up, hosts: &Hosts, verb: Verb) -> Vec<(Hosts, Remote)> {
+    vec![
+        (hosts.new_nodes(), command("containerd", verb).arg(up.sources.containerd(run))),
+        // A node that has joined gets another version only in the rolling upgrade.
+        (hosts.joined(), command("containerd", verb)),
+    ]
+}
+
+fn other_steps(hosts: &Hosts, verb: Verb) -> Vec<(Hosts, Remote)> {
+    vec![
+        (hosts.balancers(), command("programs", verb).arg("/usr/sbin/haproxy,/usr/sbin/keepalived")),
+        (hosts.nodes(), command("packages", verb)),
+    ]
+}
+
+fn command(step: &str, verb: Verb) -> Remote {
+    Remote::node_step(step, verb).timeout(NO_TIME_LIMIT)
 }

@@ -6,7 +6,7 @@ use crate::hosts::Hosts;
 use crate::outcome::{Outcome, Verb};
 use crate::part::{Part, Parts};
 use crate::remote::{Arg, Remote};
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 /// The exemptions of a running cluster precede the roll of its API servers. Those of a new one follow `init`.
 #[derive(PartialEq, Eq)]
@@ -33,6 +33,10 @@ impl Part<Up> for PodSecurity {
         let is_due =
             dependents.iter().any(|part| up.selects(*part)) && !run.selected().control_planes().is_empty();
         if is_due && run.has_cluster() { run.seed() } else { Hosts::default() }
+    }
+
+    fn queries(&self, run: &Run, _: &Up, seed: &Hosts) -> Vec<Query> {
+        vec![(seed.clone(), command(run, "check")), (seed.clone(), command(run, Verb::Plan))]
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, seed: &Hosts) -> Outcome<bool> {

@@ -14,7 +14,7 @@ use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::{Arg, NO_TIME_LIMIT, Remote};
 use crate::reply::{HostFinding, Hosted, Reply};
-use crate::run::{Roll, Run};
+use crate::run::{Query, Roll, Run};
 
 const TOOL: &str = "kubeadm-reconfigure";
 const ROLL: &str = "reconfigure";
@@ -50,6 +50,11 @@ impl Part<Up> for Reconfigure {
         run.selected().joined()
     }
 
+    fn queries(&self, run: &Run, up: &Up, hosts: &Hosts) -> Vec<Query> {
+        let seed = hosts.named(run.seed().names());
+        vec![(hosts.control_planes(), plan_of(up, "node")), (seed, plan_of(up, "cluster"))]
+    }
+
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Option<SettingsPlan>> {
         if up.comparison.is_none() || !run.is_running() || up.is_forbidden(run) {
             return Ok(None);
@@ -58,8 +63,8 @@ impl Part<Up> for Reconfigure {
         let differing: Vec<_> = up.differences(run).map(Hosted::host).collect();
         let nodes = hosts.named(hosts.control_planes().names().chain(differing)).without(&up.resumed);
         let mut plan = SettingsPlan { nodes: nodes.clone(), ..SettingsPlan::default() };
-        let of_nodes = run.start_on(&nodes, &command(up, Verb::Plan, &["--only", "node"]))?;
-        let of_cluster = run.start_on(&plan.seed(run), &command(up, Verb::Plan, &["--only", "cluster"]))?;
+        let of_nodes = run.start_on(&nodes, &plan_of(up, "node"))?;
+        let of_cluster = run.start_on(&plan.seed(run), &plan_of(up, "cluster"))?;
         let mut findings = plan.add(&run.finish_query(of_nodes)?)?;
 
         // Only a node's own changes need a turn in the roll.
@@ -121,6 +126,10 @@ impl Part<Up> for Reconfigure {
 
 fn command(up: &Up, verb: Verb, options: &[&str]) -> Remote {
     Remote::command(TOOL, verb).args(options.iter().copied()).args(up.kubeadm.node_args())
+}
+
+fn plan_of(up: &Up, scope: &str) -> Remote {
+    command(up, Verb::Plan, &["--only", scope])
 }
 
 /// Returns the change of encryption keys that a finding stands for.

@@ -8,7 +8,7 @@ use crate::hosts::Hosts;
 use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::Remote;
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 const RENEWAL_FIX: &str = "before the next upgrade, get the renewed key with cluster-download(1), or give it with --key or --docker-key";
 
@@ -24,6 +24,11 @@ impl Part<Up> for Repositories {
 
     fn hosts(&self, run: &Run, up: &Up) -> Hosts {
         super::upgrade::without_planned(run, up, &run.selected().nodes())
+    }
+
+    fn queries(&self, _: &Run, up: &Up, hosts: &Hosts) -> Vec<Query> {
+        // New nodes may get further keys in the preflight.
+        steps(up, &hosts.joined(), Verb::Plan)
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<Hosts> {
@@ -46,20 +51,21 @@ impl Part<Up> for Repositories {
     }
 
     fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, exempt: Hosts) -> Outcome {
-        set_up(run, up, &hosts.without(&exempt), Verb::Plan)
+        run.steps(&steps(up, &hosts.without(&exempt), Verb::Plan))
     }
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, exempt: Hosts) -> Outcome {
-        set_up(run, up, &hosts.without(&exempt), Verb::Apply)
+        run.steps(&steps(up, &hosts.without(&exempt), Verb::Apply))
     }
 }
 
-pub(super) fn set_up(run: &mut Run, up: &Up, hosts: &Hosts, verb: Verb) -> Outcome {
+pub(super) fn steps(up: &Up, hosts: &Hosts, verb: Verb) -> Vec<(Hosts, Remote)> {
+    let mut steps = Vec::new();
     for (nodes, hosts) in [(Nodes::New, hosts.new_nodes()), (Nodes::Joined, hosts.joined())] {
         let args = up.sources.repository_args(nodes);
         if !args.is_empty() {
-            run.step(&hosts, &Remote::command("repo-setup", verb).for_host().args(args))?;
+            steps.push((hosts, Remote::command("repo-setup", verb).for_host().args(args)));
         }
     }
-    Ok(())
+    steps
 }

@@ -9,7 +9,7 @@ use crate::outcome::{Outcome, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::{Arg, Remote};
 use crate::reply::{HostFinding, Hosted};
-use crate::run::{Roll, Run};
+use crate::run::{Query, Roll, Run};
 
 const ROLL: &str = "runtime";
 
@@ -36,6 +36,14 @@ impl Part<Up> for Runtime {
         run.selected().nodes()
     }
 
+    fn queries(&self, run: &Run, _: &Up, hosts: &Hosts) -> Vec<Query> {
+        // Only the preflight reads the registries' secrets.
+        if !run.platform().cluster.registries.is_empty() {
+            return Vec::new();
+        }
+        vec![(hosts.clone(), plan_command(None))]
+    }
+
     fn preflight(&self, run: &mut Run, _: &mut Up, _: &Hosts) -> Outcome<Option<Arg>> {
         let mut secrets = Map::new();
         for (registry, login) in run.platform().cluster.registries.clone() {
@@ -52,7 +60,7 @@ impl Part<Up> for Runtime {
     }
 
     fn plan(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Option<Arg>) -> Outcome {
-        let plan = Remote::command("runtime-config", Verb::Plan).for_host().args(secrets);
+        let plan = plan_command(secrets);
         run.step(&hosts.new_nodes(), &plan)?;
         let pending = Pending::read(run, hosts, &plan)?;
         run.findings.is_unresolved |= up.has_unfinished_roll(ROLL);
@@ -62,7 +70,7 @@ impl Part<Up> for Runtime {
     }
 
     fn apply(&self, run: &mut Run, up: &mut Up, hosts: &Hosts, secrets: Option<Arg>) -> Outcome {
-        let plan = Remote::command("runtime-config", Verb::Plan).for_host().args(secrets.clone());
+        let plan = plan_command(secrets.clone());
         let apply = Remote::command("runtime-config", Verb::Apply)
             .arg("--restart")
             .for_host()
@@ -90,6 +98,10 @@ impl Part<Up> for Runtime {
             &Roll::new(ROLL, apply).options(&["--allow-downtime", "--check", &check, "--recheck"]),
         )
     }
+}
+
+fn plan_command(secrets: Option<Arg>) -> Remote {
+    Remote::command("runtime-config", Verb::Plan).for_host().args(secrets)
 }
 
 /// The plans of the joined nodes.

@@ -14,7 +14,7 @@ use crate::outcome::{Outcome, Verb};
 use crate::part::Part;
 use crate::remote::{Arg, NO_TIME_LIMIT, Negative, Remote};
 use crate::reply::Hosted;
-use crate::run::{Roll, Run};
+use crate::run::{Query, Roll, Run};
 
 const ROLL: &str = "upgrade";
 const MANIFEST_DIR: &str = "/etc/kubernetes/manifests/";
@@ -35,6 +35,10 @@ impl Part<Up> for Upgrade {
 
     fn hosts(&self, run: &Run, _: &Up) -> Hosts {
         run.selected().joined()
+    }
+
+    fn queries(&self, _: &Run, up: &Up, hosts: &Hosts) -> Vec<Query> {
+        vec![(hosts.clone(), command(up, Verb::Plan, []))]
     }
 
     fn preflight(&self, run: &mut Run, up: &mut Up, hosts: &Hosts) -> Outcome<UpgradePlan> {

@@ -10,7 +10,7 @@ use crate::hosts::Hosts;
 use crate::outcome::{Outcome, Stop, Verb};
 use crate::part::{Commands, Part};
 use crate::remote::Remote;
-use crate::run::Run;
+use crate::run::{Query, Run};
 
 /// The time that new nodes get to pull the network plugin's images.
 const NEW_NODE_TIMEOUT: Duration = Duration::from_mins(10);
@@ -33,6 +33,10 @@ impl Part<Up> for Verify {
 
     fn hosts(&self, run: &Run, _: &Up) -> Hosts {
         run.seed()
+    }
+
+    fn queries(&self, run: &Run, _: &Up, _: &Hosts) -> Vec<Query> {
+        vec![(run.hosts().balancers(), vip_status())]
     }
 
     fn preflight(&self, _: &mut Run, _: &mut Up, _: &Hosts) -> Outcome {
@@ -86,10 +90,15 @@ fn verify_once(run: &mut Run) -> Outcome<bool> {
     let mut command = run.verify_command();
     let balancers = run.hosts().balancers();
     if !balancers.is_empty() {
-        let reply =
-            run.fan_out(&balancers, &Remote::bare_command("vip-status").fan_options(&["--records"]))?;
+        let reply = run.fan_out(&balancers, &vip_status())?;
         let records: String = reply.without("ssh-result").into_iter().map(|line| line + "\n").collect();
         command = command.arg("--vip").arg(&run.stage("vip.ndjson", records)?);
+        // This sends the file and the command in one request.
+        run.prefetch(&[(run.seed(), command.clone())])?;
     }
     run.verify(&command)
+}
+
+fn vip_status() -> Remote {
+    Remote::bare_command("vip-status").fan_options(&["--records"])
 }
