@@ -1,9 +1,16 @@
 //! A plan that runs its commands ahead of their turn, beside one that does not.
 
+use serde_json::Value;
+
 use super::hosts::Response;
-use super::{DOCUMENT, Lab, change};
+use super::{DOCUMENT, Finished, Lab, change};
 
 const PLAN: &str = "cluster-up plan --key FILE --extra FILE";
+
+fn status_and_records(finished: &Finished) -> (u8, Vec<Value>) {
+    let records = finished.output.text.lines().map(|line| serde_json::from_str(line).unwrap());
+    (finished.status, records.collect())
+}
 
 #[test]
 fn a_plan_that_finds_nothing_sends_each_host_its_commands_in_one_request() {
@@ -47,7 +54,7 @@ fn a_plan_prints_the_same_with_prefetched_outputs_as_without() {
             let in_turn = lab.run(document, &format!("{PLAN} -v"));
 
             assert_eq!(lab.ran(": batch"), "");
-            assert_eq!((ahead.status, ahead.output.text), (in_turn.status, in_turn.output.text), "{start}");
+            assert_eq!(status_and_records(&ahead), status_and_records(&in_turn), "{start}");
         }
     }
 }
