@@ -12,6 +12,7 @@ mod decode;
 mod defaults;
 mod derive;
 mod dns;
+mod excerpt;
 pub mod install;
 mod model;
 pub mod monitor;
@@ -35,6 +36,7 @@ pub use changes::{KeyChange, MOVING_THE_ADDRESS, changes, key_classes, plain_key
 pub use check::calendar::longest_interval;
 pub use check::networks::list_networks as networks;
 pub use dns::Dns;
+pub use excerpt::{Excerpts, parse_excerpt};
 pub use model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Failover, Host, Listener,
     LoadBalancing, Network, Platform, Role, Runtime, Ssh, Swap, Zabbix,
