@@ -100,7 +100,7 @@ def plan_among_disks(trial: Trial) -> None:
     plan_installation(trial, host_count=7, disk_count=trial.size)
 
 
-@entry("host-up", "plan for hosts that have a system, with a stand-in for ssh", size=10, unit="hosts")
+@entry("host-up", "plan for hosts that have a system, with a stand-in for ssh", size=50, unit="hosts")
 def plan_installed_hosts(trial: Trial) -> None:
     install_programs(trial, {"ssh": SSH})
     document = platform(trial, trial.size)
@@ -111,7 +111,7 @@ def plan_installed_hosts(trial: Trial) -> None:
     trial.expect([finding["check"] for finding in output.records()], ["installed"] * trial.size, "findings")
 
 
-@entry("host-up", "plan for hosts that are off, with stand-ins for ssh and BMCs", size=10, unit="hosts")
+@entry("host-up", "plan for hosts that are off, with stand-ins for ssh and BMCs", size=50, unit="hosts")
 def plan_new_hosts(trial: Trial) -> None:
     install_programs(trial, {"ssh": "exit 255"})
     document = platform_with_bmcs(trial)

@@ -105,6 +105,9 @@ struct ControlArgs {
     /// Time limit for the whole run
     #[arg(long, value_name = "TIME", default_value = "10m")]
     timeout: cli::Duration,
+    /// Read only the host's excerpt of the document, which host-up writes to standard input
+    #[arg(long, hide = true)]
+    excerpt: bool,
     /// The platform document; standard input if `-`
     #[arg(value_name = "PLATFORM", default_value = cli::default_platform())]
     file: Input,
@@ -170,7 +173,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let is_plan = matches!(args.command, Command::Plan(_));
     let (Command::Plan(args) | Command::Apply(args)) = &args.command;
     let invalid = |reason: &str| Error::invalid("reading arguments", reason);
-    let platform = &args.file.parse_with_secrets(platform::parse)?;
+    let platform = &if args.excerpt {
+        Input::Stdin.parse_document(platform::parse_excerpt)?
+    } else {
+        args.file.parse_with_secrets(platform::parse)?
+    };
     let context = &RunContext::with_timeout(*args.timeout)?;
     let host = args
         .host

@@ -49,7 +49,7 @@ mod survey;
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use cli::{Answer, Context, Error, Out};
+use cli::{Answer, Context, Error, Input, Out};
 use host_setup::{Login, Phase, Site, System, membership, settings};
 use records::{Action, Change};
 
@@ -81,6 +81,9 @@ struct InstallArgs {
     /// Time limit for the installation, and for the boot after it
     #[arg(long, value_name = "TIME", default_value = "30m")]
     timeout: cli::Duration,
+    /// Read only the host's excerpt of the document, which host-up writes to standard input
+    #[arg(long, hide = true)]
+    excerpt: bool,
     /// The platform document
     #[arg(value_name = "PLATFORM", default_value = cli::default_platform())]
     file: std::path::PathBuf,
@@ -93,7 +96,11 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let is_plan = matches!(args.command, Command::Plan(_));
     let (Command::Plan(args) | Command::Apply(args)) = &args.command;
-    let platform = cli::Input::File(args.file.clone()).parse_with_secrets(platform::parse)?;
+    let platform = if args.excerpt {
+        Input::Stdin.parse_document(platform::parse_excerpt)?
+    } else {
+        Input::File(args.file.clone()).parse_with_secrets(platform::parse)?
+    };
     let site = &Site::new(platform, &args.file)?;
     let (host, install) = site.hosts(std::slice::from_ref(&args.host))?[0];
     if let Some(name) = args.erase.iter().find(|name| !install.disks.contains(name)) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Result};
 use host_setup::{Login, Phase, Site, System, membership, network};
-use platform::{BmcKind, Host};
+use platform::{BmcKind, Excerpts, Host};
 use records::Change;
 
 use crate::UpArgs;
@@ -32,6 +32,7 @@ pub(crate) enum State {
 
 pub(crate) struct Flow<'a> {
     pub(crate) site: &'a Site,
+    pub(crate) excerpts: Excerpts,
     pub(crate) args: &'a UpArgs,
     pub(crate) mode: Mode,
     /// The value of `host_image.url`.
@@ -71,7 +72,7 @@ impl Flow<'_> {
             Mode::Apply => {
                 let names: Vec<_> = hosts.iter().map(|host| host.name.as_str()).collect();
                 cli::info(format!("preparing the images of {}", names.join(", ")));
-                report.run(&mut self.command("host-image", &[], &names.join(",")))
+                report.run(&mut self.command("host-image", &[], &names.join(",")), String::new())
             }
         }
     }
@@ -136,17 +137,13 @@ impl Flow<'_> {
     /// Reports what an action would change.
     fn preview(&self, host: &Host, action: &Action, report: &mut Report) -> Result<ControlFlow<()>> {
         match action {
-            Action::BootImage { url, may_reboot } => {
-                report.run(&mut self.boot_command("plan", host, url, *may_reboot))
-            }
+            Action::BootImage { url, may_reboot } => self.run_boot("plan", host, url, *may_reboot, report),
             Action::AwaitLiveSystem => {
                 report.changes.push(boot_change(host));
                 // Only the live system could show the disks.
                 Ok(ControlFlow::Break(()))
             }
-            Action::Install { disks_to_erase, .. } => {
-                report.run(&mut self.install_command("plan", host, disks_to_erase))
-            }
+            Action::Install { disks_to_erase, .. } => self.run_install("plan", host, disks_to_erase, report),
             Action::AskToAttachImage { .. } | Action::EjectImage { .. } | Action::RemoveImage { .. } => {
                 Ok(ControlFlow::Continue(()))
             }
@@ -163,9 +160,7 @@ impl Flow<'_> {
     ) -> Result<ControlFlow<()>> {
         let name = &host.name;
         match action {
-            Action::BootImage { url, may_reboot } => {
-                report.run(&mut self.boot_command("apply", host, url, *may_reboot))
-            }
+            Action::BootImage { url, may_reboot } => self.run_boot("apply", host, url, *may_reboot, report),
             Action::AskToAttachImage { path } => {
                 cli::warn(format!("{name}: attach {path} to it, and boot from that with UEFI"));
                 Ok(ControlFlow::Continue(()))
@@ -175,13 +170,13 @@ impl Flow<'_> {
                 Ok(ControlFlow::Continue(()))
             }
             Action::EjectImage { url } => {
-                report.run(&mut self.command("bmc-control", &["apply", "eject", "--image", url], name))
+                self.run_for_host("bmc-control", &["apply", "eject", "--image", url], host, report)
             }
             Action::Install { disks_to_erase, is_live } => {
                 if *is_live {
                     cli::info(format!("{name}: installing, and booting from its disks"));
                 }
-                report.run(&mut self.install_command("apply", host, disks_to_erase))
+                self.run_install("apply", host, disks_to_erase, report)
             }
             Action::RemoveImage { path } => {
                 files::remove(path.as_ref()).context("removing the image")?;
@@ -210,21 +205,47 @@ impl Flow<'_> {
         Ok(())
     }
 
-    fn boot_command(&self, subcommand: &str, host: &Host, url: &str, may_reboot: bool) -> Command {
+    fn run_boot(
+        &self,
+        subcommand: &str,
+        host: &Host,
+        url: &str,
+        may_reboot: bool,
+        report: &mut Report,
+    ) -> Result<ControlFlow<()>> {
         let mut arguments = vec![subcommand, "boot", "--image", url];
         if may_reboot {
             arguments.extend(["--reboot", &host.name]);
         }
-        self.command("bmc-control", &arguments, &host.name)
+        self.run_for_host("bmc-control", &arguments, host, report)
     }
 
-    fn install_command(&self, subcommand: &str, host: &Host, disks_to_erase: &[String]) -> Command {
+    fn run_install(
+        &self,
+        subcommand: &str,
+        host: &Host,
+        disks_to_erase: &[String],
+        report: &mut Report,
+    ) -> Result<ControlFlow<()>> {
         let mut options: Vec<_> = disks_to_erase.iter().map(|disk| format!("--erase={disk}")).collect();
         options.push(format!("--timeout={}s", self.args.timeout.as_secs()));
 
         let mut arguments = vec![subcommand, "-q"];
         arguments.extend(options.iter().map(String::as_str));
-        self.command("host-install", &arguments, &host.name)
+        self.run_for_host("host-install", &arguments, host, report)
+    }
+
+    /// Runs one of our commands for one host. It gets an excerpt, or else each host would parse all the others.
+    fn run_for_host(
+        &self,
+        program: &str,
+        arguments: &[&str],
+        host: &Host,
+        report: &mut Report,
+    ) -> Result<ControlFlow<()>> {
+        let arguments = [arguments, &["--excerpt"]].concat();
+        let mut command = self.command(program, &arguments, &host.name);
+        report.run(&mut command, self.excerpts.for_host(host))
     }
 
     /// Returns one of our commands, for these hosts of the document.

@@ -39,8 +39,8 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Out};
 use host_setup::Site;
-use platform::Host;
 use platform::install::Install;
+use platform::{Excerpts, Host};
 
 use crate::flow::{Flow, Mode, State};
 use crate::report::{Report, side_by_side};
@@ -94,7 +94,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let image_settings = site.image_settings()?;
     check_names(args, &hosts)?;
 
-    let flow = Flow { site, args, mode, images_url: image_settings.url.as_deref() };
+    // Each host has a process with its pipes, and all run at once.
+    process::raise_open_file_limit();
+
+    let excerpts = Excerpts::new(&site.platform);
+    let flow = Flow { site, excerpts, args, mode, images_url: image_settings.url.as_deref() };
     let mut total = Report::default();
     let pending = side_by_side(hosts, &mut total, out, |(host, _), report| {
         let state = flow.observe(host, report)?;

@@ -24,9 +24,10 @@ pub(crate) struct Report {
 
 impl Report {
     /// Runs one of our commands. Returns `Break` unless its status is 0.
-    pub(crate) fn run(&mut self, command: &mut Command) -> Result<ControlFlow<()>> {
+    pub(crate) fn run(&mut self, command: &mut Command, input: String) -> Result<ControlFlow<()>> {
         let context = format!("running {}", command.get_program().display());
-        let output = process::run(command, &RunOptions::with_timeout(COMMAND_TIMEOUT)).context(context)?;
+        let options = RunOptions { input: input.into_bytes(), ..RunOptions::with_timeout(COMMAND_TIMEOUT) };
+        let output = process::run(command, &options).context(context)?;
 
         cli::Progress::make_room();
         _ = std::io::stderr().write_all(&output.stderr);
