@@ -61,11 +61,7 @@ impl Login {
     /// Fails if the password for sudo cannot be read.
     pub fn new(site: &Site, host: &Host, system: System) -> Result<Self> {
         let context = format!("reading the login of {}", host.name);
-        let entry = site
-            .platform
-            .host_entries()
-            .find(|entry| entry.name == host.name)
-            .ok_or_else(|| Error::invalid(&context, "no such host"))?;
+        let entry = site.platform.host_entry(host);
 
         // A shared connection could lead to the other system.
         let mut options = vec!["ControlPath=none".to_owned()];

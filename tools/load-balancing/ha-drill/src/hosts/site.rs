@@ -40,7 +40,8 @@ struct AreaStatus {
 impl Site<'_> {
     /// Runs a shell script as root on these hosts.
     pub(super) fn run_script(&self, hosts: &[&str], script: &str, args: &[&str]) -> cli::Result<()> {
-        let entries = self.platform.host_entries().filter(|entry| hosts.contains(&entry.name.as_str()));
+        let selected = self.platform.hosts.iter().filter(|host| hosts.contains(&host.name.as_str()));
+        let entries = selected.map(|host| self.platform.host_entry(host));
         let input = entries.map(|entry| serde_json::json!(entry).to_string() + "\n").collect();
         let line = ["sh", "-ec", script, "sh"]
             .iter()
