@@ -57,6 +57,26 @@ struct WorkloadObject {
     status: Status,
 }
 
+impl WorkloadObject {
+    fn owns(&self, kind: WorkloadKind, dependent: &ObjectMeta) -> bool {
+        let Some(owner) = dependent.controller() else { return false };
+        owner.name == self.metadata.name && owner.kind.eq_ignore_ascii_case(kind.name())
+    }
+
+    /// Whether a pod belongs to the workload, in any revision.
+    fn has_pod(&self, kind: WorkloadKind, pod: &Pod) -> bool {
+        if !self.spec.selector.matches(&pod.metadata.labels) {
+            return false;
+        }
+
+        match kind {
+            WorkloadKind::StatefulSet | WorkloadKind::DaemonSet => self.owns(kind, &pod.metadata),
+            // Their pods are owned by replica sets.
+            WorkloadKind::Deployment | WorkloadKind::Rollout => true,
+        }
+    }
+}
+
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Spec {
@@ -227,7 +247,7 @@ impl Workload {
             result => result?,
         };
 
-        let dependents = Dependents { client, kind, namespace, name, object: &object, deadline };
+        let dependents = Dependents { client, kind, namespace, object: &object, deadline };
         let newest = dependents.newest_revision()?;
         let pods = dependents.active_pods()?;
         let (new_pods, old_pods) = pods.into_iter().partition(|pod| newest.has_pod(pod));
@@ -307,7 +327,6 @@ struct Dependents<'a> {
     client: &'a Client,
     kind: WorkloadKind,
     namespace: &'a str,
-    name: &'a str,
     object: &'a WorkloadObject,
     deadline: Instant,
 }
@@ -334,7 +353,9 @@ impl Dependents<'_> {
         };
 
         for ReplicaSet { metadata, .. } in replica_sets {
-            if self.is_owned(&metadata) && metadata.annotations.get(REVISION_ANNOTATION) == Some(number) {
+            if self.object.owns(self.kind, &metadata)
+                && metadata.annotations.get(REVISION_ANNOTATION) == Some(number)
+            {
                 return Ok(Revision::ReplicaSet(metadata.name));
             }
         }
@@ -343,7 +364,7 @@ impl Dependents<'_> {
 
     fn newest_controller_revision(&self) -> kubernetes::Result<Revision> {
         let mut revisions: Vec<ControllerRevision> = self.list("/apis/apps/v1", "controllerrevisions")?;
-        revisions.retain(|entry| self.is_owned(&entry.metadata));
+        revisions.retain(|entry| self.object.owns(self.kind, &entry.metadata));
 
         if let Some(newest) = revisions.iter().max_by_key(|entry| entry.revision)
             && let Some(hash) = newest.metadata.labels.get(REVISION_HASH_LABEL)
@@ -357,27 +378,15 @@ impl Dependents<'_> {
     fn active_pods(&self) -> kubernetes::Result<Vec<Pod>> {
         let mut pods: Vec<Pod> = self.list("/api/v1", "pods")?;
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none() && !pod.is_finished());
-
-        // The pods of the other kinds are owned by replica sets.
-        if matches!(self.kind, WorkloadKind::StatefulSet | WorkloadKind::DaemonSet) {
-            pods.retain(|pod| self.is_owned(&pod.metadata));
-        }
+        pods.retain(|pod| self.object.has_pod(self.kind, pod));
         Ok(pods)
     }
 
-    /// Lists the objects that have the labels of the workload's selector.
+    /// Lists at least the objects that the workload's selector matches.
     fn list<T: DeserializeOwned>(&self, api: &str, resource: &str) -> kubernetes::Result<Vec<T>> {
-        let labels = &self.object.spec.selector.match_labels;
-        let terms: Vec<_> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let query = format!("labelSelector={}", percent_encode(&terms.join(","), ""));
-
+        let query = self.object.spec.selector.to_query();
         let path = format!("{api}/namespaces/{}/{resource}", percent_encode(self.namespace, ""));
         self.client.list(&path, &query, self.deadline)
-    }
-
-    fn is_owned(&self, metadata: &ObjectMeta) -> bool {
-        let Some(owner) = metadata.controller() else { return false };
-        owner.name == self.name && owner.kind.eq_ignore_ascii_case(self.kind.name())
     }
 }
 
@@ -446,6 +455,45 @@ mod tests {
 
     fn workload(kind: WorkloadKind, spec: &Value, status: &Value) -> Workload {
         Workload::from_json(kind, json!({"metadata": {"generation": 2}, "spec": spec, "status": status}))
+    }
+
+    fn has_pod(kind: WorkloadKind, selector: &Value, pod_metadata: &Value) -> bool {
+        let object = json!({"metadata": {"name": "api"}, "spec": {"selector": selector}});
+        let object: WorkloadObject = serde_json::from_value(object).unwrap();
+        object.has_pod(kind, &serde_json::from_value(json!({"metadata": pod_metadata})).unwrap())
+    }
+
+    #[test]
+    fn a_pod_must_match_the_labels_and_all_expressions_of_the_selector() {
+        let selector = json!({"matchLabels": {"app": "shop"}, "matchExpressions": [
+            {"key": "tier", "operator": "In", "values": ["api", "web"]},
+            {"key": "preview", "operator": "DoesNotExist"},
+        ]});
+
+        for (labels, is_selected) in [
+            (json!({"app": "shop", "tier": "web"}), true),
+            (json!({"app": "shop", "tier": "db"}), false),
+            (json!({"app": "shop"}), false),
+            (json!({"app": "shop", "tier": "web", "preview": "7"}), false),
+            (json!({"app": "blog", "tier": "web"}), false),
+        ] {
+            assert_eq!(
+                has_pod(WorkloadKind::Rollout, &selector, &json!({"labels": labels})),
+                is_selected,
+                "{labels}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_selected_pod_of_a_stateful_set_must_also_be_owned_by_it() {
+        let selector = json!({"matchExpressions": [{"key": "app", "operator": "Exists"}]});
+
+        for (owner, is_own) in [("api", true), ("queue", false)] {
+            let owner = json!({"kind": "StatefulSet", "name": owner, "controller": true});
+            let metadata = json!({"labels": {"app": "shop"}, "ownerReferences": [owner]});
+            assert_eq!(has_pod(WorkloadKind::StatefulSet, &selector, &metadata), is_own);
+        }
     }
 
     #[test]
