@@ -62,10 +62,10 @@ kubectl create deployment api --image "$PLAIN_REGISTRY/shop/api:1" --replicas 2 
 pods() { kubectl get pods --selector app=api --output json | jq -r '.items[] | select(.metadata.deletionTimestamp | not).metadata.name'; }
 pod_count_is() { [ "$(pods | wc -l)" = "$1" ]; }
 within 30 pod_count_is 2
-# set_container_status JSON: sets the container status of every pod of the deployment.
+# set_container_status JSON: sets the container status of the pod $POD, or else of every pod of the deployment.
 set_container_status() {
   local pod
-  for pod in $(pods); do
+  for pod in ${POD:-$(pods)}; do
     api PATCH "/api/v1/namespaces/default/pods/$pod/status" "{\"status\":{\"containerStatuses\":[$(jq -nc "{name: \"api\", image: \"x\", restartCount: 0} + $1")]}}" >/dev/null
   done
 }
@@ -111,6 +111,14 @@ crash "$OTHER"
 expect 0 check --wait 5m
 wait $!
 proved "with --wait, a crash of the new image fails at once, and a crash of the previous one does not"
+
+POD=$(pods | sed -n 1p) crash "$OTHER"
+expect 1 check --wait 1s
+assert_records 'last.error == "stuck"'
+(sleep 2 && set_running_image "$PLAIN_REGISTRY/shop/api@$DIGEST") &
+expect 0 check --wait 5m
+wait $!
+proved "a crash of the previous image beside a pod with the new one fails only when --wait has ended"
 
 check_selected() { rollout-check --kubeconfig "$KUBECONFIG" --plain-http "$PLAIN_REGISTRY" --image "$PLAIN_REGISTRY/shop/api@$DIGEST" --selector "$1"; }
 kubectl create deployment cache --image registry.lan/cache:1 --replicas 0 >/dev/null

@@ -157,7 +157,7 @@ impl<'a> Checker<'a> {
         let mut snapshot = self.poll(workload)?;
 
         loop {
-            let progress = snapshot.progress();
+            let progress = self.progress(&snapshot);
             let should_keep_waiting = match &progress {
                 Progress::Pending(_) => Instant::now() + POLL_INTERVAL < self.deadline,
                 // During `--wait`, a finished or failed rollout may still be that of the previous release.
@@ -179,6 +179,18 @@ impl<'a> Checker<'a> {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// During `--wait`, a pod that is stuck with another image says nothing about the image that may still arrive.
+    fn progress(&mut self, snapshot: &Snapshot) -> Progress {
+        if !self.may_still_arrive() {
+            return snapshot.progress();
+        }
+
+        let image = &self.args.image;
+        let container = self.args.container.as_deref();
+        snapshot
+            .progress_tolerating(|pod| snapshot.runs_other_image(pod, image, container, &mut self.digests))
     }
 
     fn evaluate(&mut self, snapshot: &Snapshot, progress: Progress) -> Result<CheckResult> {

@@ -52,6 +52,11 @@ impl Snapshot {
     /// Evaluates the rollout. The observed generation is checked first: until the controller has seen the
     /// change, the status describes the previous rollout.
     pub(crate) fn progress(&self) -> Progress {
+        self.progress_tolerating(|_| false)
+    }
+
+    /// Like [`Self::progress`], but a stuck pod of the newest template is no failure if `is_tolerated` says so.
+    pub(crate) fn progress_tolerating(&self, mut is_tolerated: impl FnMut(&Pod) -> bool) -> Progress {
         let Some(workload) = &self.workload else {
             return Progress::Failed("not_found", "not found".to_owned());
         };
@@ -62,10 +67,14 @@ impl Snapshot {
             return Progress::Failed("no_pods", "it is scaled to 0".to_owned());
         }
 
-        if let Some(reason) = find_stuck(&self.pods) {
-            return Progress::Failed("stuck", reason);
+        for pod in &self.pods {
+            if let Some(reason) = describe_stuck(pod)
+                && !is_tolerated(pod)
+            {
+                return Progress::Failed("stuck", reason);
+            }
         }
-        if let Some(reason) = find_stuck(&self.old_pods)
+        if let Some(reason) = self.old_pods.iter().find_map(describe_stuck)
             && workload.is_ordered
         {
             let reason =
@@ -183,6 +192,21 @@ impl Snapshot {
             .any(|reference| digests.is_named_by(&reference))
     }
 
+    /// Whether a pod is known to run another image: its checked containers report image IDs, and none is that of `image`.
+    pub(crate) fn runs_other_image(
+        &self,
+        pod: &Pod,
+        image: &Reference,
+        container: Option<&str>,
+        digests: &mut ImageDigests,
+    ) -> bool {
+        let containers = self.checked_containers(image, container);
+        let statuses = container_statuses(pod).filter(|status| containers.contains(&status.name));
+        let image_ids: Vec<_> = statuses.filter_map(|status| ImageId::parse(&status.image_id)).collect();
+
+        !image_ids.is_empty() && image_ids.iter().all(|id| matches!(digests.matches(id), Ok(false)))
+    }
+
     /// Returns the containers of the pod template, or those of a pod if another object holds the template.
     fn all_containers(&self) -> Vec<Container> {
         let template =
@@ -219,14 +243,12 @@ fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
 }
 
 /// Describes the first container that is waiting for one of the `STUCK_REASONS`.
-fn find_stuck(pods: &[Pod]) -> Option<String> {
-    pods.iter().find_map(|pod| {
-        let mut waiting_containers =
-            container_statuses(pod).filter_map(|status| Some((&status.name, status.state.waiting.as_ref()?)));
-        let (name, state) =
-            waiting_containers.find(|(_, state)| STUCK_REASONS.contains(&state.reason.as_str()))?;
-        Some(format!("{name} of {}: {}: {}", pod.namespaced_name(), state.reason, state.message))
-    })
+fn describe_stuck(pod: &Pod) -> Option<String> {
+    let mut waiting_containers =
+        container_statuses(pod).filter_map(|status| Some((&status.name, status.state.waiting.as_ref()?)));
+    let (name, state) =
+        waiting_containers.find(|(_, state)| STUCK_REASONS.contains(&state.reason.as_str()))?;
+    Some(format!("{name} of {}: {}: {}", pod.namespaced_name(), state.reason, state.message))
 }
 
 #[cfg(test)]
@@ -272,6 +294,21 @@ mod tests {
         let progress =
             build_snapshot(2, &deadline_exceeded, &json!({"name": "c", "ready": false})).progress();
         assert_eq!(progress, Progress::Failed("stuck", "late".to_owned()));
+    }
+
+    #[test]
+    fn only_a_stuck_pod_that_is_not_tolerated_fails_the_rollout() {
+        let status =
+            json!({"name": "c", "ready": false, "state": {"waiting": {"reason": "CrashLoopBackOff"}}});
+        let mut snapshot = build_snapshot(2, &json!([]), &status);
+        let is_first = |pod: &Pod| pod.metadata.name == "api-1";
+        assert!(matches!(snapshot.progress_tolerating(is_first), Progress::Pending(_)));
+
+        let mut second = snapshot.pods[0].clone();
+        second.metadata.name = "api-2".to_owned();
+        snapshot.pods.push(second);
+        let progress = snapshot.progress_tolerating(is_first);
+        assert!(matches!(progress, Progress::Failed("stuck", reason) if reason.contains("shop/api-2")));
     }
 
     /// kubernetes#67250: the new template has the fix, but its pods are never created.
