@@ -23,6 +23,16 @@ pub(crate) enum Mode {
     Apply,
 }
 
+impl Mode {
+    /// Returns how many hosts boot or install at once. An apply mostly waits, but the previews of a plan compete for the CPU.
+    pub(crate) fn batch_size(self) -> usize {
+        match self {
+            Self::Plan => 50,
+            Self::Apply => usize::MAX,
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum State {
     Unbooted,

@@ -43,7 +43,7 @@ use platform::install::Install;
 use platform::{Excerpts, Host};
 
 use crate::flow::{Flow, Mode, State};
-use crate::report::{Report, side_by_side};
+use crate::report::{Report, in_batches, side_by_side};
 
 #[derive(Parser)]
 struct Args {
@@ -117,14 +117,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
 
     // No host is written before all have booted, so that each can tell that the control planes have no cluster.
-    let booted = side_by_side(pending, &mut total, out, |(host, state), report| {
+    let booted = in_batches(&pending, mode.batch_size(), &mut total, out, |(host, state), report| {
         if state == State::Unbooted && flow.boot(host, report)?.is_break() {
             return Ok(None);
         }
         Ok(Some(host))
     })?;
 
-    side_by_side(booted, &mut total, out, |host, report| flow.install(host, report).map(Some))?;
+    in_batches(&booted, mode.batch_size(), &mut total, out, |host, report| {
+        flow.install(host, report).map(Some)
+    })?;
     Ok(Answer::ChildStatus(total.status))
 }
 

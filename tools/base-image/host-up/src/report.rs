@@ -68,6 +68,21 @@ impl Report {
     }
 }
 
+/// Like [`side_by_side`], for at most `batch_size` hosts at once.
+pub(crate) fn in_batches<T: Copy + Send, R: Send>(
+    hosts: &[T],
+    batch_size: usize,
+    total: &mut Report,
+    out: &mut Out,
+    step: impl Fn(T, &mut Report) -> Result<Option<R>> + Sync,
+) -> Result<Vec<R>> {
+    let mut results = Vec::new();
+    for batch in hosts.chunks(batch_size) {
+        results.extend(side_by_side(batch.to_vec(), total, out, &step)?);
+    }
+    Ok(results)
+}
+
 /// Runs a step for all hosts at once, and prints what each has reported. Returns the results of those that go on.
 pub(crate) fn side_by_side<T: Send, R: Send>(
     hosts: Vec<T>,
