@@ -37,9 +37,9 @@ def log_tail_pods(trial: Trial) -> None:
     trial.expect(tailed_lines(output), trial.size * LINES_PER_FILE, "lines")
 
 
-@entry("log-tail", "resume in one directory, after each log was rotated once", size=1000, unit="files")
+@entry("log-tail", "resume in one directory, after each log was rotated once", size=1000, unit="logs")
 def log_tail_rotated_directory(trial: Trial) -> None:
-    log_count = trial.size // 2
+    log_count = trial.size
     logs = [trial.write(f"logs/app-{number}.log", plain_lines(trial, LINES_PER_FILE)) for number in range(log_count)]
     command = ["log-tail", "--until", "end", "--state", "state", "logs/*.log"]
     trial.run(command)

@@ -4,6 +4,7 @@
 //! same position after a file is renamed, copied or compressed. A [`Segment`] holds what is known about one file.
 
 mod adopt;
+mod parking;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use monitoring_records::LogLines;
 use serde::{Deserialize, Serialize};
 
 use self::adopt::{FileScan, FoundFile};
+use crate::budget::FileBudget;
 use crate::directories::ListedFile;
 use crate::encoding::Encoding;
 use crate::names::{self, Age, Scheme};
@@ -77,6 +79,19 @@ pub(crate) struct ScanOptions<'a> {
     pub(crate) is_last: bool,
     /// Whether the limit on open files is too low to keep every active file open.
     pub(crate) closes_quiet_files: bool,
+    pub(crate) budget: FileBudget,
+}
+
+/// Settings for one turn of reading a log.
+#[derive(Debug)]
+pub(crate) struct ReadOptions<'a> {
+    /// Whether an unterminated last line is included.
+    pub(crate) flush_partial: bool,
+    /// The turn ends once so many bytes are read.
+    pub(crate) max_bytes: u64,
+    /// Directory for the temporary files that hold decompressed logs.
+    pub(crate) temp_dir: &'a Path,
+    pub(crate) budget: FileBudget,
 }
 
 /// Data that was deleted or truncated before it was read.
@@ -85,7 +100,7 @@ pub(crate) struct Losses {
     pub(crate) bytes: u64,
     /// Number of truncations. The bytes that were written just before one cannot be counted.
     pub(crate) truncations: u64,
-    /// Number of files that disappeared while log-tail was not running, with any lines that came after the last run.
+    /// Number of files that disappeared while log-tail did not have them open, with any lines that it had not seen.
     pub(crate) vanished_files: u64,
     /// Number of files that have another inode than in the last run, but start with the same content.
     pub(crate) replaced_files: u64,
@@ -119,6 +134,11 @@ impl Log {
         self.segments.iter().rposition(|segment| self.current_id.is_empty() || segment.id == self.current_id)
     }
 
+    /// Returns the segment that the last scan has found under the log's own name.
+    fn active_segment(&mut self) -> Option<&mut Segment> {
+        self.segments.iter_mut().rfind(|segment| segment.name.as_ref() == Some(&self.path))
+    }
+
     /// Takes over the files of a log that has turned out to be a rotated file of this one.
     pub(crate) fn absorb(&mut self, other: &mut Self) {
         for segment in &mut other.segments {
@@ -140,9 +160,8 @@ impl Log {
         opened: Vec<OpenedFile>,
         on_error: &mut impl FnMut(&Path, &io::Error),
     ) -> Losses {
-        for segment in &mut self.segments {
-            segment.name = None;
-        }
+        self.unpark_active_file(options.temp_dir);
+        self.segments.iter_mut().for_each(Segment::forget_name);
 
         let indices: HashMap<Inode, usize> = self.identities().zip(0..).collect();
         let index_of = |file: &ListedFile| indices.get(&file.inode.identity()).copied();
@@ -155,6 +174,7 @@ impl Log {
                     // The active file stays open, so that new lines are noticed without a scan.
                     if segment.file.is_none() && file.age == Age::Current && file.inode.bytes == segment.bytes
                     {
+                        segment.close();
                         let is_same = |opened: &File| {
                             opened
                                 .metadata()
@@ -179,15 +199,17 @@ impl Log {
         let listed_identities: HashSet<_> = files.iter().map(|file| file.inode.identity()).collect();
         // Second, the files that came and went between two scans are adopted: only the scanner's handle is left.
         for OpenedFile { age, file, identity } in opened {
-            if !listed_identities.contains(&identity) && !indices.contains_key(&identity) {
-                let found = FoundFile {
-                    file,
-                    name: None,
-                    is_current: age == Age::Current,
-                    id_seed: Some(options.host),
-                };
-                scan.adopt(found).unwrap_or_else(|error| on_error(&scan.log.path, &error));
+            if listed_identities.contains(&identity) || indices.contains_key(&identity) {
+                continue;
             }
+            let Some(file) = file else {
+                scan.log.losses.vanished_files += 1;
+                continue;
+            };
+
+            let is_current = age == Age::Current;
+            let found = FoundFile { file, name: None, is_current, id_seed: Some(options.host) };
+            scan.adopt(found).unwrap_or_else(|error| on_error(&scan.log.path, &error));
         }
 
         // Third, the other listed files are adopted: each continues a segment, or starts a new one.
@@ -221,26 +243,26 @@ impl Log {
         if options.closes_quiet_files {
             self.close_quiet_file(was_closed);
         }
+        self.park_excess_files(options.budget);
         std::mem::take(&mut self.losses)
     }
 
     /// Closes the active file if it has no new lines. The next scan must find it again, as after a restart.
     fn close_quiet_file(&mut self, was_closed: bool) {
-        let current = self.segments.iter_mut().rfind(|segment| segment.name.as_ref() == Some(&self.path));
-        if let Some(segment) = current
+        if let Some(segment) = self.active_segment()
             && (was_closed || segment.is_idle_for(RENAMED_IDLE_TIMEOUT))
             && segment.measure().is_ok()
             && segment.bytes == segment.position.offset
         {
-            segment.file = None;
+            segment.close();
             segment.is_awaited = true;
         }
     }
 
     /// Checks whether the container that writes this log has ended, and returns whether that has changed.
     pub(crate) fn update_completeness(&mut self) -> bool {
-        let current = self.segments.iter_mut().rfind(|segment| segment.name.as_ref() == Some(&self.path));
-        container::is_container_log(&self.path) && current.is_some_and(Segment::update_completeness)
+        container::is_container_log(&self.path)
+            && self.active_segment().is_some_and(Segment::update_completeness)
     }
 
     /// Whether scans must go on without an event from inotify, because a file is missing or about to be given up.
@@ -297,12 +319,13 @@ impl Log {
             if segment.unread_bytes() == 0
                 && segment.is_idle_for(if is_deleted { DELETED_IDLE_TIMEOUT } else { RENAMED_IDLE_TIMEOUT })
             {
-                segment.file = None;
+                segment.close();
             }
 
             let is_given_up =
                 segment.file.is_none() && (options.is_last || segment.is_idle_for(DELETED_IDLE_TIMEOUT));
             if is_deleted && is_given_up {
+                segment.close();
                 self.losses.bytes += segment.discard_unread();
                 // A detached segment has been counted as a truncation, and a complete one has no further lines.
                 let was_awaited = std::mem::take(&mut segment.is_awaited);
@@ -336,7 +359,7 @@ impl Log {
         open_segments.filter(|segment| segment.name.is_none()).map(Segment::unread_bytes).sum()
     }
 
-    /// Updates the sizes of the open files, the newest first. Writes to a newer file follow all writes to the older
+    /// Updates the sizes of the files, the newest first. Writes to a newer file follow all writes to the older
     /// ones, so the older sizes then include everything that precedes them.
     pub(crate) fn measure(&mut self) {
         self.read_error = self.segments.iter_mut().rev().try_for_each(Segment::measure).err();
@@ -365,16 +388,31 @@ impl Log {
         self.segments.iter().map(Segment::unread_bytes).sum()
     }
 
-    /// Passes new lines to `emit`. Returns true if there may be more, or if a scan is needed first. With
-    /// `flush_partial`, an unterminated last line is included. The turn ends once `max_bytes` are reached.
+    /// Passes new lines to `emit`. Returns true if there may be more, or if a scan is needed first.
     pub(crate) fn read_new_lines(
         &mut self,
         buffer: &mut Vec<u8>,
-        flush_partial: bool,
-        max_bytes: u64,
+        options: &ReadOptions,
         emit: &mut impl FnMut(LogLines, &[u8]) -> cli::Result<()>,
     ) -> cli::Result<bool> {
         self.measure();
+        if self.awaits_parked_file() {
+            return Ok(self.needs_scan_now());
+        }
+
+        let has_more = self.read_segments(buffer, options, emit);
+        self.park_excess_files(options.budget);
+        has_more
+    }
+
+    /// Reads the segments up to their measured sizes, oldest first.
+    fn read_segments(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        options: &ReadOptions,
+        emit: &mut impl FnMut(LogLines, &[u8]) -> cli::Result<()>,
+    ) -> cli::Result<bool> {
+        let ReadOptions { flush_partial, max_bytes, temp_dir, budget } = *options;
         let max_bytes = max_bytes.clamp(1, MAX_BYTES_PER_TURN);
         let mut index = 0;
         let mut emitted_bytes = 0;
@@ -382,6 +420,13 @@ impl Log {
         while index < self.segments.len() && emitted_bytes < max_bytes {
             let has_newer_data = Some(index) < newest_with_data;
             let segment = &mut self.segments[index];
+            if segment.has_changed() {
+                segment.unpark(temp_dir);
+            }
+            if segment.is_displaced() {
+                return Ok(true);
+            }
+
             let is_quiet =
                 segment.is_idle_for(DELETED_IDLE_TIMEOUT) || segment.is_unchanged_for(DELETED_IDLE_TIMEOUT);
             // An unterminated last line is final once the file is quiet, and is either rotated or deleted.
@@ -416,7 +461,10 @@ impl Log {
                     emit(LogLines { id, offset, bytes, ..self.header() }, lines)?;
                 }
                 ReadOutcome::Lines { .. } => {}
-                ReadOutcome::Pending => index += 1,
+                ReadOutcome::Pending => {
+                    segment.park_unless_admitted(budget.for_partly_read());
+                    index += 1;
+                }
                 ReadOutcome::Truncated => {
                     self.handle_truncation(index);
                     return Ok(true);
@@ -453,10 +501,5 @@ impl Log {
             }
             self.segments.insert(index + 1, new_segment);
         }
-    }
-
-    /// Whether a file was truncated since the last scan, so that a scan must search for its copy.
-    pub(crate) fn was_truncated(&self) -> bool {
-        self.losses.truncations > 0
     }
 }

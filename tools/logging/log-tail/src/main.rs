@@ -32,6 +32,7 @@
 //! at once. Later runs continue from there, and read logs that appeared since from their beginning.
 //!
 //! Logs stay open. If they come near the hard limit on open files, the quiet ones are closed and checked once a second.
+//! Files beyond the limit are opened in turn. If such a file is deleted before its turn, its lines are counted as lost.
 //!
 //! # Rotation
 //! Older files of `app.log` are known by their names: `app.log.1`, `app.1.log`, `app.log-20260131`,
@@ -79,9 +80,10 @@
 
 // `run::Tailer` finds logs (`patterns`, `discovery`) and keeps a `log::Log` for each: the list of its current and
 // rotated files (`directories`, `names`), each a `segment::Segment` with a read `position::Position`. `scanner` opens
-// new files on a background thread, and `watcher` wakes the loop through inotify. `Sink` writes the lines and
-// saves the `state`.
+// new files on a background thread, and `watcher` wakes the loop through inotify. `budget` decides which
+// files stay open; the others are parked. `Sink` writes the lines and saves the `state`.
 mod archive;
+mod budget;
 mod container;
 mod directories;
 mod discovery;

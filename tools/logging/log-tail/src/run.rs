@@ -14,7 +14,8 @@ use monitoring_records::LogLines;
 use process::StopSignal;
 use rustix::fs::inotify::ReadFlags;
 
-use crate::log::{Log, Losses};
+use crate::budget::FileBudget;
+use crate::log::{Log, Losses, ReadOptions};
 use crate::scanner::{SCAN_INTERVAL, Scanner};
 use crate::state::{self, State};
 use crate::watcher::Watcher;
@@ -31,6 +32,9 @@ const METRICS_INTERVAL: Duration = Duration::from_secs(15);
 pub(crate) struct Tailer<'a> {
     args: &'a Args,
     host: String,
+    /// Directory for the temporary files that hold decompressed logs.
+    temp_dir: &'a Path,
+    budget: FileBudget,
     state: State,
     /// The index of the log that is read first, so that all get their turn while the spool is nearly full.
     next_log: usize,
@@ -107,10 +111,16 @@ impl<'a> Tailer<'a> {
         let sink =
             Sink::open(&args.into, out, cli::Out::write, state_file, &state, &stop, args.until.is_none())?;
         let host = cli::host_name(args.host.as_deref())?;
+        let temp_dir = match args.state.as_deref().and_then(Path::parent) {
+            Some(directory) if !directory.as_os_str().is_empty() => directory,
+            _ => Path::new("."),
+        };
 
         Ok(Self {
             args,
             host,
+            temp_dir,
+            budget: FileBudget::claim(),
             state,
             next_log: 0,
             unreadable_count: 0,
@@ -129,8 +139,6 @@ impl<'a> Tailer<'a> {
     }
 
     pub(crate) fn run(mut self) -> cli::Result {
-        // Every file that is being read, or is deleted but unread, stays open.
-        process::raise_open_file_limit();
         let follow_result = self.follow().and_then(|()| self.spool_deleted_files());
         let result = self.sink.finish(follow_result, &self.state, &self.stop);
         let Losses { bytes, truncations, vanished_files, .. } = self.losses;
@@ -157,7 +165,7 @@ impl<'a> Tailer<'a> {
 
         let known_inodes = self.state.logs.iter().flat_map(Log::identities).collect();
         self.scanner
-            .start(self.args.selection.clone(), known_inodes, &self.stop)
+            .start(self.args.selection.clone(), known_inodes, self.budget, &self.stop)
             .context("watching folders")?;
 
         // `None` forces a scan.
@@ -171,7 +179,7 @@ impl<'a> Tailer<'a> {
         loop {
             let is_due =
                 scanned_at.is_none_or(|scanned_at| self.needs_scan && scanned_at.elapsed() >= SCAN_INTERVAL);
-            if is_due || self.scanner.has_changed() || self.state.logs.iter().any(Log::was_truncated) {
+            if is_due || self.scanner.has_changed() || self.state.logs.iter().any(Log::needs_scan_now) {
                 self.scan(is_last);
                 scanned_at = Some(Instant::now());
             }
@@ -335,7 +343,8 @@ impl<'a> Tailer<'a> {
             )
         };
 
-        let has_more = log.read_new_lines(buffer, flush_partial, max_bytes, &mut emit)?;
+        let options = ReadOptions { flush_partial, max_bytes, temp_dir: self.temp_dir, budget: self.budget };
+        let has_more = log.read_new_lines(buffer, &options, &mut emit)?;
         if let Some(header) = log.take_quiet_record(QUIET_TIMEOUT)
             && self.args.until.is_none()
         {
@@ -359,19 +368,27 @@ impl<'a> Tailer<'a> {
 
     /// Moves the lines that only this process still has into the spool, even if that is full.
     fn spool_deleted_files(&mut self) -> cli::Result<()> {
+        if !self.args.into.is_enabled() {
+            return Ok(());
+        }
+
         let mut buffer = Vec::new();
         let time = cli::rfc3339(SystemTime::now()).to_string();
-        if self.args.into.is_enabled() {
+        loop {
             for index in 0..self.state.logs.len() {
                 while self.state.logs[index].deleted_bytes() > 0
+                    && !self.state.logs[index].awaits_parked_file()
                     && self.read_log(index, &time, &mut buffer, false, u64::MAX)?
                 {
                     self.sink.checkpoint(&self.state)?;
                 }
             }
-        }
 
-        Ok(())
+            if !self.state.logs.iter().any(|log| log.deleted_bytes() > 0 && log.awaits_parked_file()) {
+                return Ok(());
+            }
+            self.scan(true);
+        }
     }
 
     fn unreadable_files(&self) -> usize {

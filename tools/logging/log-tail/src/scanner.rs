@@ -1,7 +1,7 @@
 //! A background thread that opens the files of logs as soon as they appear.
 //!
 //! The main loop can block on the disk or on a slow reader. A file that is deleted in the meantime stays
-//! readable, because this thread has already opened it.
+//! readable, because this thread has already opened it, if the budget of open files admits it.
 
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
@@ -13,6 +13,7 @@ use std::{io, thread};
 
 use process::StopSignal;
 
+use crate::budget::FileBudget;
 use crate::directories::{Directories, ListedFile};
 use crate::names::Age;
 use crate::patterns::Selection;
@@ -27,7 +28,8 @@ const IDLE_SCAN_INTERVAL: Duration = Duration::from_mins(1);
 #[derive(Debug)]
 pub(crate) struct OpenedFile {
     pub(crate) age: Age,
-    pub(crate) file: File,
+    /// `None` if the budget of open files did not admit it.
+    pub(crate) file: Option<File>,
     pub(crate) identity: Inode,
 }
 
@@ -44,6 +46,7 @@ impl Scanner {
         self: &Arc<Self>,
         selection: Selection,
         mut known_inodes: HashSet<Inode>,
+        budget: FileBudget,
         stop: &Arc<StopSignal>,
     ) -> io::Result<()> {
         let stop = Arc::clone(stop);
@@ -51,7 +54,7 @@ impl Scanner {
         let thread_scanner = Arc::clone(self);
         thread::Builder::new().name("scanner".to_owned()).spawn(move || {
             while !stop.is_requested() {
-                thread_scanner.scan(&selection, &mut known_inodes, &mut watcher);
+                thread_scanner.scan(&selection, &mut known_inodes, budget, &mut watcher);
                 thread_scanner.has_changes.store(true, Ordering::Release);
                 watcher.wait(&stop, if watcher.has_blind_spots { SCAN_INTERVAL } else { IDLE_SCAN_INTERVAL });
             }
@@ -73,7 +76,13 @@ impl Scanner {
         self.opened_files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn scan(&self, selection: &Selection, known_inodes: &mut HashSet<Inode>, watcher: &mut Watcher) {
+    fn scan(
+        &self,
+        selection: &Selection,
+        known_inodes: &mut HashSet<Inode>,
+        budget: FileBudget,
+        watcher: &mut Watcher,
+    ) {
         // Errors are ignored here, because the main loop reports them.
         let mut watch = |directory: &Path, names: &str| watcher.watch(directory, names);
         let logs: Vec<_> = selection
@@ -100,6 +109,7 @@ impl Scanner {
                 present_inodes.insert(identity);
 
                 if known_inodes.insert(identity) {
+                    let file = if budget.admits(&file) { Some(file) } else { None };
                     self.lock_opened().entry(log.clone()).or_default().push(OpenedFile {
                         age,
                         file,

@@ -1,5 +1,7 @@
 //! One file of a log, active or rotated, and the reading of lines from it.
 
+mod parking;
+
 use std::fs::{File, Metadata};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -10,6 +12,7 @@ use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use self::parking::Parked;
 use crate::encoding::Encoding;
 use crate::position::{self, Position};
 use crate::{container, encoding};
@@ -39,6 +42,9 @@ pub(crate) struct Segment {
     /// The open file, as long as more lines can arrive.
     #[serde(skip)]
     pub(crate) file: Option<File>,
+    /// Set instead of `file` while the budget of open files does not admit it.
+    #[serde(skip)]
+    parked: Option<Parked>,
     /// The current path; `None` once the file is deleted.
     #[serde(skip)]
     pub(crate) name: Option<PathBuf>,
@@ -48,7 +54,7 @@ pub(crate) struct Segment {
     /// Whether it is the log of a container that has ended, so that its deletion hides no lines.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_complete: bool,
-    /// Whether it was the log's newest file when the last run ended or when it was closed for being quiet, and has not
+    /// Whether it was the log's newest file when the last run ended or when it was closed or parked, and has not
     /// been found since.
     #[serde(skip)]
     pub(crate) is_awaited: bool,
@@ -127,6 +133,7 @@ impl Segment {
             bytes: 0,
             inode,
             file: Some(file),
+            parked: None,
             name,
             is_gone: false,
             is_complete: false,
@@ -139,13 +146,14 @@ impl Segment {
         }
     }
 
-    /// Whether `inode` is this segment's file and need not be opened, because it is open already or fully
-    /// read.
+    /// Whether `inode` is this segment's file and need not be opened, because it is open already, parked or
+    /// fully read.
     pub(crate) fn is_tracking(&self, inode: &Inode) -> bool {
         if self.file.is_some() {
             self.is_same_file(inode)
         } else {
-            self.inode == *inode && self.unread_bytes() == 0
+            let is_in_place = self.parked.is_some_and(|parked| !parked.is_displaced);
+            self.inode == *inode && (is_in_place || self.unread_bytes() == 0)
         }
     }
 
@@ -164,12 +172,21 @@ impl Segment {
         self.is_gone = false;
         self.is_awaited = false;
         self.was_searched = false;
+        if let Some(parked) = &mut self.parked {
+            parked.is_displaced = false;
+        }
+    }
+
+    /// Stops following the file, whether it is open or parked.
+    pub(crate) fn close(&mut self) {
+        self.file = None;
+        self.parked = None;
     }
 
     /// Whether the file may have lines that were not read, and is worth a search if it is missing.
     pub(crate) fn is_wanted(&self) -> bool {
-        let may_have_lines =
-            self.is_awaited || self.file.is_some() || self.is_detached() || self.unread_bytes() > 0;
+        let is_followed = self.file.is_some() || self.is_parked();
+        let may_have_lines = self.is_awaited || is_followed || self.is_detached() || self.unread_bytes() > 0;
         may_have_lines && !self.is_gone && !self.was_searched
     }
 
@@ -201,12 +218,14 @@ impl Segment {
         }
 
         if offset == 0 {
-            return match &self.file {
-                // Compare the content, because the file may have grown since it was measured.
-                Some(original) => position::is_prefix_of(original, file),
-                // At offset 0 there is no content to compare, so any file that is long enough matches.
-                None => self.bytes > 0 && bytes >= self.bytes,
-            };
+            // Compare the content, because the file may have grown since it was measured.
+            if let Some(original) = &self.file {
+                return position::is_prefix_of(original, file);
+            }
+
+            // Unless it was parked, there is no content to compare, so any file that is long enough matches.
+            let is_long_enough = self.bytes > 0 && bytes >= self.bytes;
+            return is_long_enough && self.parked.is_none_or(|parked| parked.end.matches(file));
         }
 
         if bytes < offset {
@@ -235,6 +254,7 @@ impl Segment {
         self.bytes = bytes;
         self.inode = inode;
         self.is_rewritten = false;
+        self.parked = None;
         self.set_found(name);
         self.file = if is_current || self.unread_bytes() > 0 { Some(file) } else { None };
         Ok(lost_bytes)
@@ -243,6 +263,7 @@ impl Segment {
     /// Detaches the segment from its file after a truncation, and returns the file, its name and its inode.
     pub(crate) fn detach_file(&mut self) -> (Option<File>, Option<PathBuf>, Inode) {
         self.last_read_at = Instant::now();
+        self.parked = None;
         (self.file.take(), self.name.take(), std::mem::take(&mut self.inode))
     }
 
@@ -280,6 +301,11 @@ impl Segment {
         self.bytes.saturating_sub(self.position.offset)
     }
 
+    /// Whether a read would find new bytes or a truncation, by the last measurement.
+    pub(crate) fn has_changed(&self) -> bool {
+        self.bytes != self.position.offset || self.is_rewritten
+    }
+
     pub(crate) fn is_idle_for(&self, duration: Duration) -> bool {
         self.last_read_at.elapsed() >= duration
     }
@@ -292,6 +318,7 @@ impl Segment {
 
     /// Updates `bytes` to the current size of the file, and notices if it was rewritten.
     pub(crate) fn measure(&mut self) -> io::Result<()> {
+        self.measure_parked();
         if let Some(file) = &self.file {
             let Inode { bytes, modified_ns, .. } = Inode::from_metadata(&file.metadata()?);
             self.bytes = bytes;

@@ -41,7 +41,9 @@ impl<'a> FileScan<'a> {
         if self.options.from_end {
             let offset = if is_current { last_line_start(&file, inode.bytes)? } else { inode.bytes };
             let position = Position::at_offset(&file, offset)?;
-            self.push(Segment::new(self.options.host, file, inode, name), inode.bytes).position = position;
+            let mut segment = Segment::new(self.options.host, file, inode, name);
+            segment.position = position;
+            self.push(segment, inode.bytes, is_current);
             return Ok(());
         }
 
@@ -68,7 +70,11 @@ impl<'a> FileScan<'a> {
         if let Some(index) = candidates.rev().max_by_key(|index| rank(&segments[*index])) {
             self.log.losses.replaced_files += u64::from(is_current && !segments[index].is_same_file(&inode));
             self.log.losses.bytes += segments[index].resume_in(file, bytes, inode, name, is_current)?;
-            self.current = if is_current { Some(index) } else { self.current };
+            if is_current {
+                self.current = Some(index);
+            } else {
+                segments[index].park_unless_admitted(self.options.budget);
+            }
             return Ok(());
         }
 
@@ -91,7 +97,7 @@ impl<'a> FileScan<'a> {
             self.unlinked.push(self.log.segments.len());
         }
 
-        self.push(Segment::new(id_seed, file, inode, name), bytes);
+        self.push(Segment::new(id_seed, file, inode, name), bytes, is_current);
         Ok(())
     }
 
@@ -103,10 +109,12 @@ impl<'a> FileScan<'a> {
         }
     }
 
-    fn push(&mut self, mut segment: Segment, bytes: u64) -> &mut Segment {
+    /// Adds a segment. The active file stays open until the end of the scan, whatever the budget.
+    fn push(&mut self, mut segment: Segment, bytes: u64, is_current: bool) {
         segment.bytes = bytes;
-        let index = self.log.segments.len();
+        if !is_current {
+            segment.park_unless_admitted(self.options.budget);
+        }
         self.log.segments.push(segment);
-        &mut self.log.segments[index]
     }
 }

@@ -17,7 +17,15 @@ fn gzip(text: &[u8]) -> Vec<u8> {
     encoder.finish().unwrap()
 }
 
+/// The limits on open files under which all files stay open, and under which all are parked.
+const NO_LIMIT: u64 = u64::MAX;
+const LOWEST_LIMIT: u64 = 0;
+
 fn scan(log: &mut Log) -> Losses {
+    scan_under(NO_LIMIT, log)
+}
+
+fn scan_under(limit: u64, log: &mut Log) -> Losses {
     let temp_dir = log.path.parent().unwrap().to_owned();
     let options = ScanOptions {
         host: "h",
@@ -26,18 +34,27 @@ fn scan(log: &mut Log) -> Losses {
         max_deleted_bytes: u64::MAX,
         is_last: false,
         closes_quiet_files: false,
+        budget: FileBudget::new(limit),
     };
     let files = Directories::default().files_of(&log.path, &[], &log.schemes);
     Losses { changed_files: 0, ..log.scan(&files, &options, Vec::new(), &mut |_, error| panic!("{error}")) }
 }
 
 fn read_all_lines(log: &mut Log) -> String {
+    read_under(NO_LIMIT, log)
+}
+
+/// Reads until there are no more lines, or a scan is needed.
+fn read_under(limit: u64, log: &mut Log) -> String {
+    let temp_dir = log.path.parent().unwrap().to_owned();
+    let budget = FileBudget::new(limit);
+    let options = ReadOptions { flush_partial: false, max_bytes: u64::MAX, temp_dir: &temp_dir, budget };
     let mut log_text = String::new();
     let mut emit = |_, lines: &[u8]| {
         log_text += str::from_utf8(lines).unwrap();
         Ok(())
     };
-    while log.read_new_lines(&mut Vec::new(), false, u64::MAX, &mut emit).unwrap() {}
+    while log.read_new_lines(&mut Vec::new(), &options, &mut emit).unwrap() && !log.needs_scan_now() {}
     log_text
 }
 
@@ -176,6 +193,64 @@ fn a_log_deleted_between_runs_is_a_loss_unless_its_container_had_ended() {
     }
 }
 
+/// Creates files, and returns a log in which all are parked.
+fn parked_log(files: &[(&str, &[u8])]) -> (tempfile::TempDir, Log) {
+    let dir = tempfile::tempdir().unwrap();
+    for (name, content) in files {
+        fs::write(dir.path().join(name), content).unwrap();
+    }
+
+    let mut log = Log::new(dir.path().join("a.log"));
+    scan_under(LOWEST_LIMIT, &mut log);
+    assert!(log.segments.iter().all(|segment| segment.file.is_none()));
+    (dir, log)
+}
+
+#[test]
+fn newer_lines_wait_for_a_parked_file_that_was_renamed() {
+    let (dir, mut log) =
+        parked_log(&[("a.log.5.gz", &gzip(b"one\n")), ("a.log.1", b"two\n"), ("a.log", b"three\n")]);
+    fs::rename(dir.path().join("a.log.1"), dir.path().join("hidden")).unwrap();
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "");
+    assert!(log.needs_scan_now());
+
+    assert_eq!(scan_under(LOWEST_LIMIT, &mut log), Losses::default());
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "");
+
+    fs::rename(dir.path().join("hidden"), dir.path().join("a.log.2")).unwrap();
+    assert_eq!(scan_under(LOWEST_LIMIT, &mut log), Losses::default());
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "one\ntwo\nthree\n");
+    assert!(log.segments.iter().all(|segment| segment.file.is_none()));
+}
+
+#[test]
+fn a_deleted_parked_file_is_a_loss_of_its_own_size() {
+    let (dir, mut log) =
+        parked_log(&[("a.log.2", b"one\n"), ("a.log.1", b"second\n"), ("a.log", b"three\n")]);
+    fs::write(dir.path().join("a.log.2.gz"), gzip(b"second\n")).unwrap();
+    fs::remove_file(dir.path().join("a.log.2")).unwrap();
+    fs::remove_file(dir.path().join("a.log.1")).unwrap();
+    scan_under(LOWEST_LIMIT, &mut log);
+
+    expire(&mut log.segments[0]);
+    assert_eq!(scan_under(LOWEST_LIMIT, &mut log), Losses { bytes: 4, ..Losses::default() });
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "second\nthree\n");
+}
+
+#[test]
+fn copytruncate_of_a_parked_file_repeats_no_line() {
+    let (dir, mut log) = parked_log(&[("a.log", b"a line before the cut\n")]);
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "a line before the cut\n");
+    fs::write(&log.path, "a line before the cut\nanother\n").unwrap();
+    fs::copy(&log.path, dir.path().join("a.log.1")).unwrap();
+    scan_under(LOWEST_LIMIT, &mut log);
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "another\n");
+
+    fs::write(&log.path, "after\n").unwrap();
+    assert_eq!(scan_under(LOWEST_LIMIT, &mut log), Losses { truncations: 1, ..Losses::default() });
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "after\n");
+}
+
 /// An action of the logging program, of the rotation or of log-tail.
 #[derive(Clone, Copy, Debug)]
 enum Step {
@@ -225,6 +300,12 @@ impl Writer {
 }
 
 fn assert_exactly_once(steps: &[Step]) {
+    assert_exactly_once_under(NO_LIMIT, steps);
+    assert_exactly_once_under(LOWEST_LIMIT, steps);
+}
+
+fn assert_exactly_once_under(limit: u64, steps: &[Step]) {
+    let scan = |log: &mut Log| assert_eq!(scan_under(limit, log), Losses::default(), "{limit} {steps:?}");
     let (_dir, _, mut log) = log_with("a.log", b"");
     let mut writer = Writer { files: vec![log.path.clone()], compressed_count: 0, lines: Vec::new() };
     let mut delivered_lines = String::new();
@@ -234,16 +315,19 @@ fn assert_exactly_once(steps: &[Step]) {
             Step::WriteLate => writer.write(1),
             Step::Rotate => writer.rotate(),
             Step::Compress => writer.compress(),
-            Step::Scan => assert_eq!(scan(&mut log), Losses::default(), "{steps:?}"),
-            Step::Read => delivered_lines += &read_all_lines(&mut log),
+            Step::Scan => scan(&mut log),
+            Step::Read => delivered_lines += &read_under(limit, &mut log),
             Step::Wait => log.segments.iter_mut().for_each(expire),
-            Step::Restart => log = restart(&log),
+            Step::Restart => {
+                log = reload(&log);
+                scan(&mut log);
+            }
         }
     }
 
     let mut delivered_lines: Vec<_> = delivered_lines.lines().collect();
     delivered_lines.sort_unstable();
-    assert_eq!(delivered_lines, writer.lines, "{steps:?}");
+    assert_eq!(delivered_lines, writer.lines, "{limit} {steps:?}");
 }
 
 #[test]

@@ -5,8 +5,6 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use rustix::process::{Resource, getrlimit};
-
 use super::{Tailer, warn_once};
 use crate::directories::Directories;
 use crate::log::{Log, Losses, ScanOptions};
@@ -48,30 +46,25 @@ impl Tailer<'_> {
 
         // A log may have come and gone since the last scan.
         let identities: HashSet<_> = self.state.logs.iter().flat_map(Log::identities).collect();
-        let is_new = |file: &OpenedFile| !identities.contains(&file.identity) && is_deleted(&file.file);
-        matched_paths.extend(
-            opened_files.iter().filter(|(_, files)| files.iter().any(is_new)).map(|(log, _)| log.clone()),
-        );
-
-        let temp_dir = self
-            .args
-            .state
-            .as_deref()
-            .and_then(Path::parent)
-            .filter(|directory| !directory.as_os_str().is_empty());
+        for (log, files) in &opened_files {
+            if files.iter().any(|file| !identities.contains(&file.identity) && is_deleted(file, log)) {
+                matched_paths.insert(log.clone());
+            }
+        }
 
         let host = &*self.host;
         let max_deleted_bytes = self.args.max_deleted_bytes.bytes;
         let from_end = self.from_end;
-        self.closes_quiet_files = !fits_open_file_limit(matched_paths.len());
+        self.closes_quiet_files = !self.budget.fits_logs(matched_paths.len());
 
         let options = ScanOptions {
             host,
-            temp_dir: temp_dir.unwrap_or(Path::new(".")),
+            temp_dir: self.temp_dir,
             from_end,
             max_deleted_bytes,
             is_last,
             closes_quiet_files: self.closes_quiet_files,
+            budget: self.budget,
         };
 
         let mut directories = Directories::default();
@@ -125,6 +118,7 @@ impl Tailer<'_> {
         self.unreadable_count = unreadable_paths.len();
         self.state.logs.retain(|log| !log.is_finished() || matched_paths.contains(&log.path));
         self.has_only_containers = self.state.logs.iter().all(|log| container::is_container_log(&log.path));
+        self.closes_quiet_files |= self.state.logs.iter().any(Log::is_active_file_parked);
         self.needs_scan = self.unreadable_count > 0
             || self.closes_quiet_files
             || self.watcher.watch_error.is_some()
@@ -157,14 +151,12 @@ impl Tailer<'_> {
     }
 }
 
-/// Whether all logs can stay open, with a reserve for rotated files, the spool and the pipeline.
-fn fits_open_file_limit(log_count: usize) -> bool {
-    let needed_files = (log_count + log_count / 4 + 32) as u64;
-    getrlimit(Resource::Nofile).current.is_none_or(|limit| needed_files <= limit)
-}
-
-fn is_deleted(file: &std::fs::File) -> bool {
-    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+/// Whether a file that the scanner has found for `log` is deleted. Of one that is not open, only the log's name tells.
+fn is_deleted(opened: &OpenedFile, log: &Path) -> bool {
+    match &opened.file {
+        Some(file) => file.metadata().is_ok_and(|metadata| metadata.nlink() == 0),
+        None => !log.exists(),
+    }
 }
 
 fn report_losses(log: &Path, losses: Losses) {
