@@ -11,6 +11,10 @@ use serde::{Deserialize, Serialize};
 use crate::error::IoContext;
 use crate::{Error, Result};
 
+/// A batch file is written in blocks of this size, at multiples of it. The page cache then holds each in one folio,
+/// which costs less to write, read and free than several.
+const BLOCK_BYTES: usize = 256 << 10;
+
 /// The entry for one batch in the state file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Batch {
@@ -149,6 +153,8 @@ pub(crate) fn find_orphans(state_path: &Path, listed_batches: &[Batch]) -> io::R
 pub(crate) struct OpenBatch {
     path: PathBuf,
     file: BufWriter<File>,
+    /// The number of bytes that the last block still lacks.
+    block_room: usize,
     pub(crate) batch: Batch,
     crc: crc32fast::Hasher,
 }
@@ -157,18 +163,29 @@ impl OpenBatch {
     pub(crate) fn new(state_path: &Path, number: u64) -> Result<Self> {
         let path = batch_path(state_path, number);
         let file = OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(&path);
-        let file = BufWriter::with_capacity(128 << 10, file.context(format!("writing {}", path.display()))?);
+        let file =
+            BufWriter::with_capacity(BLOCK_BYTES, file.context(format!("writing {}", path.display()))?);
         let batch = Batch { number, rows: 0, bytes: 0, crc32: 0, variables: BTreeMap::new() };
-        Ok(Self { path, file, batch, crc: crc32fast::Hasher::new() })
+        Ok(Self { path, file, block_room: BLOCK_BYTES, batch, crc: crc32fast::Hasher::new() })
     }
 
     pub(crate) fn write(&mut self, lines: &[u8], rows: u64) -> Result<()> {
         self.batch.rows += rows;
         self.batch.bytes += lines.len() as u64;
         self.crc.update(lines);
-        self.file
-            .write_all(lines)
-            .or_else(|error| Err(error).context(format!("writing {}", self.path.display())))
+        self.append(lines).or_else(|error| Err(error).context(format!("writing {}", self.path.display())))
+    }
+
+    fn append(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while let Some((end_of_block, rest)) = bytes.split_at_checked(self.block_room) {
+            self.file.write_all(end_of_block)?;
+            self.file.flush()?;
+            self.block_room = BLOCK_BYTES;
+            bytes = rest;
+        }
+
+        self.block_room -= bytes.len();
+        self.file.write_all(bytes)
     }
 
     /// Deletes the file; the source produces these rows again.
@@ -184,5 +201,24 @@ impl OpenBatch {
             .and_then(|()| self.file.get_ref().sync_data())
             .context(format!("writing {}", self.path.display()))?;
         Ok(Batch { crc32: self.crc.clone().finalize(), ..self.batch.clone() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_whole_blocks_also_after_a_sync() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut open_batch = OpenBatch::new(&directory.path().join("state"), 1).unwrap();
+        let rows: Vec<_> = (0..=250_u8).cycle().take(3 * BLOCK_BYTES + 7).collect();
+        open_batch.write(&rows[..100], 1).unwrap();
+        open_batch.sync().unwrap();
+
+        open_batch.write(&rows[100..], 1).unwrap();
+        assert!(fs::read(&open_batch.path).unwrap() == rows[..3 * BLOCK_BYTES]);
+        open_batch.sync().unwrap();
+        assert!(fs::read(&open_batch.path).unwrap() == rows);
     }
 }
