@@ -59,15 +59,16 @@ pub(crate) fn ship(args: &Args, lines: Lines, stop: &Arc<StopSignal>) -> cli::Re
         Some(batch) => batch.to_string(),
         None => format!("{:016x}", getrandom::u64().expect("the system has random numbers")),
     };
+    let max_bulk_bytes = usize::try_from(args.bulk.bytes).unwrap_or(usize::MAX);
     let mut shipper = Shipper {
         id_prefix,
         template,
         server: args.url.to_string(),
         first_rejection: None,
-        max_bulk_bytes: usize::try_from(args.bulk.bytes).unwrap_or(usize::MAX),
+        max_bulk_bytes,
         workers: WorkerPool::new(indexes, &args.url.to_string(), stop),
         rejects: args.reject_options.open()?,
-        bulk: Bulk::default(),
+        bulk: Bulk::for_size(max_bulk_bytes),
         linger: Linger::default(),
         spare_bulk: None,
         counts: Counts::default(),
@@ -105,8 +106,9 @@ impl Shipper {
         let context = format!("reading {}", args.events);
         let mut has_more = Ok(true);
         while self.fatal_error.is_none() {
-            while let Some(line) = lines.next_line() {
-                self.add_line(&line)?;
+            // A copy of the line would wait until the last document has reached the cache.
+            while let Some(line) = &lines.next_line() {
+                self.add_line(line)?;
                 if self.fatal_error.is_some() {
                     break;
                 }
@@ -182,7 +184,7 @@ impl Shipper {
         while self.workers.is_full() {
             self.complete_request()?;
         }
-        let empty_bulk = self.spare_bulk.take().unwrap_or_default();
+        let empty_bulk = self.spare_bulk.take().unwrap_or_else(|| Bulk::for_size(self.max_bulk_bytes));
         self.workers.submit(std::mem::replace(&mut self.bulk, empty_bulk))
     }
 

@@ -27,7 +27,16 @@ pub struct Document {
 /// The start of a row whose first field is a string `_id`.
 const ID_PREFIX: &[u8] = b"{\"_id\":\"";
 
+/// The largest body for which memory is reserved in advance.
+const MAX_RESERVED_BYTES: usize = 32 << 20;
+
 impl Bulk {
+    /// Creates a request that can grow to `bytes`, and by a last document, without being moved. The system provides
+    /// the memory only as it is filled.
+    pub fn for_size(bytes: usize) -> Self {
+        Self { body: Vec::with_capacity(2 * bytes.min(MAX_RESERVED_BYTES)), documents: Vec::new() }
+    }
+
     /// Adds a row. The document ID is the row's `_id` field, or else the result of `default_id`. `index` must
     /// need no escaping. Returns false if the row is not a JSON object.
     #[inline]
@@ -43,7 +52,7 @@ impl Bulk {
             return false;
         }
 
-        let row = &*move_id_first(row);
+        let row = if row.starts_with(ID_PREFIX) { Cow::Borrowed(row) } else { move_id_first(row) };
         let start = self.body.len();
         let explicit_id = row.strip_prefix(ID_PREFIX).and_then(|rest| {
             let end = find_closing_quote(rest).filter(|end| *end > 0)?;
@@ -132,21 +141,23 @@ impl Bulk {
 }
 
 /// Finds the closing quote of a JSON string. `rest` starts after the opening quote.
+#[inline]
 fn find_closing_quote(rest: &[u8]) -> Option<usize> {
     let mut offset = 0;
     loop {
-        offset += memchr::memchr2(b'"', b'\\', rest.get(offset..)?)?;
-        if rest[offset] == b'"' {
-            return Some(offset);
+        offset = ndjson::find_byte_or_special(rest, offset.min(rest.len()), b'"');
+        match rest.get(offset)? {
+            b'"' => return Some(offset),
+            b'\\' => offset += 2,
+            _ => offset += 1,
         }
-        offset += 2;
     }
 }
 
 /// Normalizes a row so that it starts with a string `_id`, as log-parse writes it. Other producers put spaces
 /// around the ID, place it after other fields, or write it as a number.
 fn move_id_first(row: &[u8]) -> Cow<'_, [u8]> {
-    if row.starts_with(ID_PREFIX) || memchr::memmem::find(row, b"\"_id\"").is_none() {
+    if memchr::memmem::find(row, b"\"_id\"").is_none() {
         return row.into();
     }
 
