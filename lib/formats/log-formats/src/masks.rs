@@ -52,6 +52,11 @@ pub fn apply<'a>(patterns: &[Regex], line: &'a str) -> Cow<'a, str> {
     replace_all(&*SECRETS, line)
 }
 
+/// Returns the offset in `lines` before which no line has one of the certain forms of secrets.
+pub fn find_suspect(lines: &str) -> Option<usize> {
+    SUSPECT.find(lines).map(|found| found.start())
+}
+
 fn replace_all<'a>(patterns: &[Regex], line: Cow<'a, str>) -> Cow<'a, str> {
     patterns.iter().fold(line, |line, pattern| replace(pattern, &line).map_or(line, Cow::Owned))
 }

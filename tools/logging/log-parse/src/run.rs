@@ -13,8 +13,9 @@ use process::{InterruptibleReader, StopSignal};
 use crate::Args;
 use crate::blocks::BlockReader;
 
-/// Events are buffered up to this size before they are written.
-const WRITE_BUFFER_BYTES: usize = 256 << 10;
+/// While more input is ready, events are written in blocks of this size. In a file, such as that of `--into`, the page
+/// cache then holds each in one folio, which costs less to write and read than several.
+const WRITE_BLOCK_BYTES: usize = 256 << 10;
 /// Idle time after which the last event of plain input is complete, as in log-tail.
 const QUIET_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -71,9 +72,10 @@ fn parse_all(args: &Args, parser: &mut LogParser, rows: &mut Vec<u8>, out: &mut 
     while let Some((header, lines)) = blocks.next_block()? {
         parser.parse_batch(header, lines, rows);
         let is_idle = blocks.would_block();
-        if rows.len() >= WRITE_BUFFER_BYTES || is_idle {
-            out.write_rows(rows)?;
-            rows.clear();
+        let length = if is_idle { rows.len() } else { rows.len() - rows.len() % WRITE_BLOCK_BYTES };
+        if length > 0 {
+            out.write_rows(&rows[..length])?;
+            rows.drain(..length);
         }
         if is_idle {
             out.flush()?;

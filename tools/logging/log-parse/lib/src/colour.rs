@@ -2,13 +2,15 @@
 
 use std::borrow::Cow;
 
+/// Returns the offset of the first escape character.
+#[inline]
+pub(crate) fn find(text: &str) -> Option<usize> {
+    memchr::memchr(0x1b, text.as_bytes())
+}
+
 #[inline]
 pub(crate) fn remove(text: &str) -> Cow<'_, str> {
-    if memchr::memchr(0x1b, text.as_bytes()).is_none() {
-        text.into()
-    } else {
-        remove_after("\x1b[", text).into()
-    }
+    if find(text).is_none() { text.into() } else { remove_after("\x1b[", text).into() }
 }
 
 /// Like [`remove`], for a JSON string.

@@ -2,12 +2,16 @@
 
 const BASE64URL: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
+/// The ID that log-tail gives a file. Without such an ID, events get no `_id`.
+type FileId = [u8; 8];
+
 /// Writes a 20-character ID: the 8-character file ID, followed by the line's offset and hash in base64url.
 /// The search server stores such an ID in 15 bytes.
-pub(crate) fn write(file_id: &str, offset: u64, line: &[u8], out: &mut Vec<u8>) {
+#[inline]
+pub(crate) fn write(file_id: FileId, offset: u64, line: &[u8], out: &mut Vec<u8>) {
     let bits = u128::from(offset) << 32 | u128::from(hash_line(line) & 0xffff_ffff);
     let digits: [u8; 12] = std::array::from_fn(|index| BASE64URL[(bits >> (66 - 6 * index) & 63) as usize]);
-    out.extend_from_slice(file_id.as_bytes());
+    out.extend_from_slice(&file_id);
     out.extend_from_slice(&digits);
 }
 
@@ -30,7 +34,7 @@ mod tests {
     fn ids_are_stable_and_distinct() {
         let id_of = |offset, line: &str| {
             let mut id = Vec::new();
-            super::write("AAAAAAAA", offset, line.as_bytes(), &mut id);
+            super::write(*b"AAAAAAAA", offset, line.as_bytes(), &mut id);
             String::from_utf8(id).unwrap()
         };
         assert_eq!(id_of(0, "a"), "AAAAAAAAAAAAAAD1GPmF");

@@ -28,6 +28,7 @@ mod parser;
 mod pending;
 mod row;
 mod rules;
+mod screen;
 mod source;
 mod time;
 mod trace;

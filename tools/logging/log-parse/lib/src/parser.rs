@@ -15,6 +15,7 @@ use crate::overrides::{Annotations, LogFormat, LogFormats};
 use crate::pending::{PendingEvents, PendingStream, Standing, end_row};
 use crate::row::{self, EventLevel};
 use crate::rules::{Rule, RuleMatch};
+use crate::screen::{Screen, Verdict};
 use crate::time::{Clock, LineTime, LocalZone, TimeFormat};
 use crate::trace::{self, Continuation, Trace};
 use crate::{Level, colour, event_id, source};
@@ -25,8 +26,6 @@ const MAX_EVENT_BYTES: usize = 1 << 20;
 const MAX_UNDECIDED_LINES: usize = 64;
 /// The size of each log's cache of JSON shapes, of which a node has hundreds.
 const MAX_SHAPE_EDGES: usize = 128;
-/// The length of the ID that log-tail gives a file. Without such an ID, events get no `_id`.
-const FILE_ID_BYTES: usize = 8;
 const STREAMS: [Stream; 3] = [Stream::Unspecified, Stream::Stdout, Stream::Stderr];
 
 /// The user's formats and filters.
@@ -78,6 +77,16 @@ struct LogState {
     row_suffixes: [Vec<u8>; 3],
     shape_cache: ShapeCache,
     format: Arc<LogFormat>,
+}
+
+/// A line of a file, without its line break.
+#[derive(Clone, Copy)]
+struct RawLine<'a> {
+    offset: u64,
+    bytes: &'a [u8],
+    /// The bytes, with those that are not UTF-8 replaced.
+    text: &'a str,
+    verdict: Verdict,
 }
 
 /// The origin of an event's ID and timestamp.
@@ -147,26 +156,40 @@ impl LogParser {
             self.clock.set_now(&header.time);
         }
 
-        // Most batches are valid UTF-8, and validating a batch at once is faster than line by line.
-        let batch_text = simdutf8::basic::from_utf8(lines).ok();
-        let mut start = 0;
-        let unterminated_end =
-            if !lines.is_empty() && !lines.ends_with(b"\n") { Some(lines.len()) } else { None };
-        for end in memchr::memchr_iter(b'\n', lines).chain(unterminated_end) {
-            let range = start..end - usize::from(lines[start..end].ends_with(b"\r"));
-            let offset = header.offset + start as u64;
-            let bytes = &lines[range.clone()];
-            match batch_text {
-                Some(batch_text) => self.parse_line(&mut log, offset, bytes, &batch_text[range], rows),
-                None => self.parse_line(&mut log, offset, bytes, &String::from_utf8_lossy(bytes), rows),
-            }
-            start = end + 1;
-        }
+        self.parse_lines(&mut log, header.offset, lines, rows);
 
         if header.quiet {
             self.flush_log(&mut log, rows);
         } else {
             self.logs.insert(header.path.clone(), log);
+        }
+    }
+
+    fn parse_lines(&mut self, log: &mut LogState, first_offset: u64, lines: &[u8], rows: &mut Vec<u8>) {
+        // Most batches are valid UTF-8, and validating a batch at once is faster than line by line.
+        let batch_text = simdutf8::basic::from_utf8(lines).ok();
+        // The user's masks may be anchored to a line, so they are searched for in each.
+        let mut screen =
+            if self.options.mask_patterns.is_empty() { batch_text.map(Screen::new) } else { None };
+
+        let mut start = 0;
+        let unterminated_end =
+            if !lines.is_empty() && !lines.ends_with(b"\n") { Some(lines.len()) } else { None };
+        for end in memchr::memchr_iter(b'\n', lines).chain(unterminated_end) {
+            let range = start..end - usize::from(lines[start..end].ends_with(b"\r"));
+            let offset = first_offset + start as u64;
+            let bytes = &lines[range.clone()];
+            let verdict = screen.as_mut().map_or(Verdict::Suspect, |screen| screen.check(range.clone()));
+            let repaired_text;
+            let text = if let Some(batch_text) = batch_text {
+                &batch_text[range]
+            } else {
+                repaired_text = String::from_utf8_lossy(bytes);
+                &repaired_text
+            };
+
+            self.parse_line(log, RawLine { offset, bytes, text, verdict }, rows);
+            start = end + 1;
         }
     }
 
@@ -198,9 +221,9 @@ impl LogParser {
         LogState { pending, row_suffixes, shape_cache: ShapeCache::with_max_edges(MAX_SHAPE_EDGES), format }
     }
 
-    /// Parses a line of the file. `text` is its `bytes`, with those that are not UTF-8 replaced.
     #[inline]
-    fn parse_line(&mut self, log: &mut LogState, offset: u64, bytes: &[u8], text: &str, rows: &mut Vec<u8>) {
+    fn parse_line(&mut self, log: &mut LogState, line: RawLine, rows: &mut Vec<u8>) {
+        let RawLine { offset, bytes, text, mut verdict } = line;
         self.counts.lines += 1;
         let event_start = |envelope| EventStart::Line { offset, line: text.as_bytes(), envelope };
         // A container runtime wraps each line in an envelope, and splits a long one into pieces. `piece` is the
@@ -210,11 +233,13 @@ impl LogParser {
             (envelope, bytes.get(start..).unwrap_or_default(), &text[start..])
         } else if let Some((envelope, message)) = container::parse_docker(text) {
             docker_line = message;
+            // The screen has seen only the escaped text.
+            verdict = Verdict::Suspect;
             let message = docker_line.strip_suffix('\n').map(|line| line.trim_suffix('\r'));
             let message = message.unwrap_or(&docker_line);
             (envelope, message.as_bytes(), message)
         } else {
-            return self.parse_message(log, Stream::Unspecified, event_start(None), text, rows);
+            return self.parse_message(log, Stream::Unspecified, event_start(None), text, verdict, rows);
         };
 
         let event_start = EventStart::Line { offset, line: text.as_bytes(), envelope: Some(&envelope) };
@@ -227,19 +252,42 @@ impl LogParser {
             self.write_row_prefix(&log.pending.header.id, event_start, LineTime::Absent, &mut prefix);
             pending.partial_row_prefix = String::from_utf8(prefix).unwrap_or_default();
         } else {
-            return self.parse_message(log, envelope.stream, event_start, message, rows);
+            return self.parse_message(log, envelope.stream, event_start, message, verdict, rows);
         }
 
         pending.push_piece(piece);
         if !envelope.is_partial || pending.partial_line.len() >= MAX_EVENT_BYTES {
             let (line, prefix) = pending.take_line(!envelope.is_partial);
-            self.parse_message(log, envelope.stream, EventStart::Rendered(&prefix), &line, rows);
+            self.parse_message(
+                log,
+                envelope.stream,
+                EventStart::Rendered(&prefix),
+                &line,
+                Verdict::Suspect,
+                rows,
+            );
         }
     }
 
     /// Parses a complete line of program output, after its pieces have been joined.
     #[inline]
     fn parse_message(
+        &mut self,
+        log: &mut LogState,
+        stream: Stream,
+        event_start: EventStart,
+        line: &str,
+        verdict: Verdict,
+        rows: &mut Vec<u8>,
+    ) {
+        match verdict {
+            Verdict::Clean => self.parse_masked(log, stream, event_start, line, rows),
+            Verdict::Suspect => self.parse_suspect(log, stream, event_start, line, rows),
+        }
+    }
+
+    /// Removes the colour codes and the secrets from a line, and parses it.
+    fn parse_suspect(
         &mut self,
         log: &mut LogState,
         stream: Stream,
@@ -348,25 +396,29 @@ impl LogParser {
         };
 
         let standing = self.count_event(&entry, line);
-        match entry.message {
+        match &entry.message {
             Some(message) => {
                 if let EventLevel::Known(level) = entry.level {
                     row::write_level(level, rows);
                 }
 
-                // Hold the event back, because later lines may continue it.
-                pending.row.extend_from_slice(&rows[start..]);
-                pending.row.extend_from_slice(b"\"message\":\"");
-                ndjson::escape(&message, &mut pending.row);
+                rows.extend_from_slice(b"\"message\":\"");
+                ndjson::escape(message, rows);
                 pending.trace =
                     if entry.format == Format::Text { Trace::at_start(line) } else { Trace::None };
                 pending.standing = standing;
-                rows.truncate(start);
 
                 let is_single_line =
                     matches!(entry.format, Format::Access | Format::Haproxy | Format::Syslog);
-                if is_single_line && log.format.multiline_start.is_none() {
-                    pending.finish_event(suffix, rows);
+                if !is_single_line || log.format.multiline_start.is_some() {
+                    // Hold the event back, because later lines may continue it.
+                    pending.row.extend_from_slice(&rows[start..]);
+                    rows.truncate(start);
+                } else if standing == Standing::Dropped {
+                    rows.truncate(start);
+                } else {
+                    rows.extend_from_slice(b"\",");
+                    end_row(suffix, rows);
                 }
             }
             None if standing == Standing::Dropped => rows.truncate(start),
@@ -408,12 +460,17 @@ impl LogParser {
         out: &mut Vec<u8>,
     ) -> Entry<'a> {
         let clock = if needs_time { Some(&self.clock) } else { None };
-        if let Some(fields) = RuleMatch::find(rules, line) {
+        if !rules.is_empty()
+            && let Some(fields) = RuleMatch::find(rules, line)
+        {
             return fields.write(line, clock, out);
         }
-        let json =
-            if line.starts_with('{') { self.json_parser.parse(line, shape_cache, clock, out) } else { None };
-        json.unwrap_or_else(|| formats::parse(line, &self.clock, out))
+        if line.starts_with('{')
+            && let Some(entry) = self.json_parser.parse(line, shape_cache, clock, out)
+        {
+            return entry;
+        }
+        formats::parse(line, &self.clock, needs_time, out)
     }
 
     /// Applies the filters to a new event, counts it, and returns its standing.
@@ -457,9 +514,9 @@ impl LogParser {
                 return true;
             }
         };
-        if id.len() == FILE_ID_BYTES {
+        if let Some(id) = id.as_bytes().as_array() {
             row.extend_from_slice(b"\"_id\":\"");
-            event_id::write(id, offset, line, row);
+            event_id::write(*id, offset, line, row);
             row.extend_from_slice(b"\",");
         }
 
@@ -485,7 +542,7 @@ impl LogParser {
             let pending = &mut log.pending.streams[stream as usize];
             if !pending.partial_row_prefix.is_empty() {
                 let (line, prefix) = pending.take_line(true);
-                self.parse_message(log, stream, EventStart::Rendered(&prefix), &line, rows);
+                self.parse_message(log, stream, EventStart::Rendered(&prefix), &line, Verdict::Suspect, rows);
             }
             while self.finish_event(log, stream, rows) {}
         }

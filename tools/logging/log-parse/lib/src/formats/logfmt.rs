@@ -3,13 +3,25 @@
 use std::borrow::Cow;
 use std::collections::HashSet;
 
-use super::{Entry, Format, split_at_quote};
+use super::{Entry, Format, split_at_byte, split_at_quote};
 use crate::row::{self, EventLevel};
 use crate::time::{Clock, LineTime};
 
-/// Parses a line that consists of pairs alone, among them a level or a message.
+static IS_KEY_BYTE: [bool; 256] = {
+    let mut table = [false; 256];
+    let mut byte = 0_u8;
+    while byte.is_ascii() {
+        table[byte as usize] =
+            byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-' | b'/' | b'@');
+        byte += 1;
+    }
+    table
+};
+
+/// Parses a line that consists of pairs alone, among them a level or a message. Its time is only read if there is a
+/// `clock`.
 #[inline]
-pub(super) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Option<Entry<'a>> {
+pub(super) fn parse<'a>(line: &'a str, clock: Option<&Clock>, out: &mut Vec<u8>) -> Option<Entry<'a>> {
     let mut pairs = Vec::new();
     let mut rest = line.trim_end();
     while !rest.is_empty() {
@@ -29,7 +41,12 @@ pub(super) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Opti
         return None;
     }
 
-    let time = find(&["time", "ts", "t", "timestamp"]).map_or(LineTime::Absent, |text| clock.field(text));
+    let time = match clock {
+        Some(clock) => {
+            find(&["time", "ts", "t", "timestamp"]).map_or(LineTime::Absent, |text| clock.field(text))
+        }
+        None => LineTime::Absent,
+    };
     let level = level.map_or(EventLevel::Absent, |value| row::level_or_write(value, out));
     let message = message.cloned().unwrap_or(line.into());
     let mut keys = HashSet::new();
@@ -46,19 +63,23 @@ pub(super) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Opti
         row::write_string("event.original", line, out);
     }
 
-    row::write_app(pairs.iter().map(|(key, value)| (*key, &**value)), out);
+    // No byte of a key needs an escape.
+    row::write_object("app", out, |out| {
+        for (key, value) in &pairs {
+            row::write_string(key, value, out);
+        }
+    });
     Some(Entry { format: Format::Logfmt, time, level, message: Some(message) })
 }
 
 /// Returns the first key, its value, and the text after it.
 #[inline]
 fn next_pair(text: &str) -> Option<(&str, Cow<'_, str>, &str)> {
-    let is_key_byte =
-        |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b'-' | b'/' | b'@');
+    let is_key_byte = |byte: u8| IS_KEY_BYTE[usize::from(byte)];
     let (key, rest) = text.split_at(text.bytes().position(|byte| !is_key_byte(byte)).filter(|end| *end > 0)?);
     let rest = rest.strip_prefix('=')?;
     let Some(quoted) = rest.strip_prefix('"') else {
-        let (value, after) = rest.split_at(memchr::memchr(b' ', rest.as_bytes()).unwrap_or(rest.len()));
+        let (value, after) = split_at_byte(rest, b' ').unwrap_or((rest, ""));
         return Some((key, value.into(), after));
     };
 

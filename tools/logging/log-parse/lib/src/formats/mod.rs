@@ -77,9 +77,9 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Parses a line that is not JSON.
+/// Parses a line that is not JSON. Unless the caller `needs_time`, the entry may lack it.
 #[inline]
-pub(crate) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Entry<'a> {
+pub(crate) fn parse<'a>(line: &'a str, clock: &Clock, needs_time: bool, out: &mut Vec<u8>) -> Entry<'a> {
     if line.starts_with('<')
         && let Some(entry) = syslog::parse_with_priority(line, out)
     {
@@ -95,7 +95,7 @@ pub(crate) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Entr
             .or_else(|| Some(text::after_time(line, stamp, rest))),
         None => headers::klog(line, out)
             .or_else(|| access::parse(line, out))
-            .or_else(|| logfmt::parse(line, clock, out))
+            .or_else(|| logfmt::parse(line, if needs_time { Some(clock) } else { None }, out))
             .or_else(|| headers::python_basic(line, out))
             .or_else(|| balancers::haproxy_request(line, out)),
     };
@@ -104,7 +104,7 @@ pub(crate) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Entr
 
 /// Whether a line starts an entry of its own, because it has a time, a level or a known format.
 pub(crate) fn has_header(line: &str, clock: &Clock) -> bool {
-    let entry = parse(line, clock, &mut Vec::new());
+    let entry = parse(line, clock, true, &mut Vec::new());
     line.starts_with("{\"")
         || entry.format != Format::Text
         || entry.time != LineTime::Absent
@@ -118,8 +118,14 @@ fn is_digits(text: &str) -> bool {
 /// Splits at the first occurrence of an ASCII byte. For short fields this is faster than `str::split_once`.
 #[inline]
 fn split_at_byte(text: &str, separator: u8) -> Option<(&str, &str)> {
-    let index = text.bytes().position(|byte| byte == separator)?;
-    Some((&text[..index], &text[index + 1..]))
+    let mut index = 0;
+    loop {
+        index = ndjson::find_byte_or_special(text.as_bytes(), index, separator);
+        if *text.as_bytes().get(index)? == separator {
+            return Some((&text[..index], &text[index + 1..]));
+        }
+        index += 1;
+    }
 }
 
 /// Splits at the first unescaped quote, and returns the text before and after it.

@@ -46,12 +46,12 @@ pub(super) fn parse_after_time<'a>(
 ) -> Option<Entry<'a>> {
     let (host, after_host) = split_at_byte(rest.strip_prefix(' ')?, b' ')?;
     let time = &line.as_bytes()[..line.len() - rest.len()];
-    let tag = split_at_byte(after_host, b':')?.0;
 
     // Any program may write RFC 3339, two words and a colon. Only rsyslog's precision, a process ID or what
     // looks like a host shows that they are syslog's.
     let is_syslog = match time.get(10)? {
         b'T' => {
+            let tag = split_at_byte(after_host, b':')?.0;
             time.len() == "2026-01-31T12:00:00.123456+01:00".len()
                 || tag.ends_with(']')
                 || tag == "kernel"
@@ -61,7 +61,7 @@ pub(super) fn parse_after_time<'a>(
         _ => time[3] == b' ' && time[9] == b':',
     };
 
-    if !is_syslog || host.ends_with(':') || Level::from_word(host).is_some() {
+    if !is_syslog || !after_host.contains(':') || host.ends_with(':') || Level::from_word(host).is_some() {
         return None;
     }
 

@@ -215,12 +215,25 @@ impl Clock {
             && bytes[10] == b'T'
             && bytes[17] < b'6'
             && matches!(bytes[19], b'.' | b'Z');
-        if is_canonical && self.parser.parse(text).is_some() {
+        if is_canonical && self.is_rfc3339(text) {
             out.extend_from_slice(bytes);
             return true;
         }
 
         scan::leading(text).is_some_and(|(stamp, rest)| rest.is_empty() && self.write(&stamp, out))
+    }
+
+    /// Whether a time is valid. The value of the usual nine decimals does not matter for that, so they are not
+    /// converted.
+    #[inline]
+    fn is_rfc3339(&mut self, text: &str) -> bool {
+        let without_decimals = match text.as_bytes().get(16..).and_then(<[u8]>::as_array::<14>) {
+            Some([b':', _, _, b'.', decimals @ .., b'Z']) if decimals.iter().all(u8::is_ascii_digit) => {
+                &text[..19]
+            }
+            _ => text,
+        };
+        self.parser.parse(without_decimals).is_some()
     }
 
     /// Writes a time in UTC. Returns false and writes nothing if it is impossible or ambiguous.

@@ -1,6 +1,11 @@
 //! Reads the notations of time that programs write in logs. Those whose order of day and month is a matter of
 //! locale are left out.
 
+#![expect(
+    clippy::inline_always,
+    reason = "a stamp that stays in registers is not copied for each of its parts"
+)]
+
 use values::time::MONTHS;
 
 use super::{Stamp, Zone};
@@ -106,14 +111,21 @@ struct Cursor<'a>(&'a [u8]);
 impl Cursor<'_> {
     #[inline]
     fn digits(&mut self, min: usize, max: usize) -> Option<u32> {
-        let count = self.0.iter().take(max).take_while(|byte| byte.is_ascii_digit()).count();
-        let (digits, rest) = self.0.split_at(count);
-        if count >= min {
-            self.0 = rest;
-            Some(digits.iter().fold(0, |number, digit| number * 10 + u32::from(digit - b'0')))
-        } else {
-            None
+        let mut number = 0;
+        let mut rest = self.0;
+        for count in 0..max {
+            match rest {
+                [digit @ b'0'..=b'9', after @ ..] => {
+                    number = number * 10 + u32::from(digit - b'0');
+                    rest = after;
+                }
+                _ if count < min => return None,
+                _ => break,
+            }
         }
+
+        self.0 = rest;
+        Some(number)
     }
 
     /// Reads one of the bytes of `choices`.
@@ -136,6 +148,10 @@ impl Cursor<'_> {
     /// Reads one of `names`, whole or as its first three letters, and returns its number from 1.
     fn name(&mut self, names: &[&str]) -> Option<u32> {
         let (word, rest) = self.0.split_at(self.0.iter().take_while(|b| b.is_ascii_alphabetic()).count());
+        if word.len() < 3 {
+            return None;
+        }
+
         let is_word = |name: &&str| {
             word.eq_ignore_ascii_case(&name.as_bytes()[..3]) || word.eq_ignore_ascii_case(name.as_bytes())
         };
@@ -262,7 +278,7 @@ impl Cursor<'_> {
     }
 
     /// Reads the time of day into `date`.
-    #[inline]
+    #[inline(always)]
     fn clock(&mut self, date: Stamp, separator: u8) -> Option<Stamp> {
         let mut stamp = self.attempt(|cursor| {
             let (hour, _, minute) =
@@ -290,7 +306,7 @@ impl Cursor<'_> {
         Some(Stamp { hour, minute, ..date })
     }
 
-    #[inline]
+    #[inline(always)]
     fn subsecond(&mut self, mut stamp: Stamp) -> Stamp {
         match self.0 {
             [b'.' | b',', b'0'..=b'9', ..] => {
@@ -326,7 +342,7 @@ impl Cursor<'_> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn zone(&mut self, stamp: Stamp) -> Stamp {
         let offset = self.attempt(Self::offset);
         // Go writes both an offset and a name; JavaScript writes `GMT+0100`.
@@ -362,8 +378,10 @@ impl Cursor<'_> {
     fn zone_name(&mut self) -> Option<Zone> {
         self.expect(b" ");
         let (word, rest) = self.0.split_at(self.0.iter().take_while(|b| b.is_ascii_uppercase()).count());
-        word.first()?;
-        let (name, minutes) = ZONE_NAMES.iter().find(|(name, _)| name.as_bytes() == word)?;
+        // A level often stands here. It is told from the names by its first letter, without a call.
+        let initial = word.first()?;
+        let is_word = |name: &str| name.as_bytes().first() == Some(initial) && name.as_bytes() == word;
+        let (name, minutes) = ZONE_NAMES.iter().find(|(name, _)| is_word(name))?;
         self.0 = rest;
         let zone = minutes.map_or(Zone::Ambiguous(name), |minutes| Zone::Offset(minutes * 60));
         if self.is_at_word_end() { Some(zone) } else { None }

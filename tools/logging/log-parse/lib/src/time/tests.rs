@@ -122,3 +122,18 @@ fn a_format_of_the_user_comes_first() {
 
     assert!("yyyy-MM-dd HH:mm".parse::<TimeFormat>().is_err() && "%Y-%m-%d".parse::<TimeFormat>().is_err());
 }
+
+#[test]
+fn a_runtime_time_with_nine_decimals_is_copied_only_if_it_is_valid() {
+    let mut clock = clock_at("2026-02-01T00:00:00Z");
+    for (text, is_valid) in [
+        ("2026-01-31T12:00:00.123456789Z", true),
+        ("2026-01-31T12:00:00.12345678xZ", false),
+        ("2026-01-31T12:00:0x.123456789Z", false),
+        ("2026-02-31T12:00:00.123456789Z", false),
+    ] {
+        let mut out = Vec::new();
+        assert_eq!(clock.write_runtime_time(text, &mut out), is_valid, "{text}");
+        assert_eq!(out, if is_valid { text.as_bytes() } else { b"" });
+    }
+}
