@@ -22,6 +22,15 @@ pub(crate) struct ListedFile {
     pub(crate) predates_log: bool,
 }
 
+impl ListedFile {
+    /// Opens the file. If a rotation has given its name to another since the listing, it counts as not found.
+    pub(crate) fn open(&self) -> io::Result<fs::File> {
+        let file = fs::File::open(&self.path)?;
+        let identity = Inode::from_metadata(&file.metadata()?).identity();
+        if identity == self.inode.identity() { Ok(file) } else { Err(io::ErrorKind::NotFound.into()) }
+    }
+}
+
 #[derive(Debug, Default)]
 struct Listing {
     names: BTreeSet<String>,

@@ -10,7 +10,6 @@ mod search;
 mod tests;
 
 use std::collections::{HashMap, HashSet};
-use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -160,6 +159,7 @@ impl Log {
         opened: Vec<OpenedFile>,
         on_error: &mut impl FnMut(&Path, &io::Error),
     ) -> Losses {
+        let mut was_closed = self.is_active_file_parked();
         self.unpark_active_file(options.temp_dir);
         self.segments.iter_mut().for_each(Segment::forget_name);
 
@@ -167,7 +167,6 @@ impl Log {
         let index_of = |file: &ListedFile| indices.get(&file.inode.identity()).copied();
         // First, the files that a segment already tracks only get their new names.
         let mut unmatched_files = Vec::new();
-        let mut was_closed = false;
         for file in files {
             match index_of(file).map(|index| &mut self.segments[index]) {
                 Some(segment) if segment.is_tracking(&file.inode) => {
@@ -175,12 +174,7 @@ impl Log {
                     if segment.file.is_none() && file.age == Age::Current && file.inode.bytes == segment.bytes
                     {
                         segment.close();
-                        let is_same = |opened: &File| {
-                            opened
-                                .metadata()
-                                .is_ok_and(|metadata| segment.is_same_file(&Inode::from_metadata(&metadata)))
-                        };
-                        segment.file = File::open(&file.path).ok().filter(is_same);
+                        segment.file = file.open().ok();
                         was_closed = true;
                     }
                     segment.update_location(file.path.clone(), file.inode);
@@ -225,9 +219,7 @@ impl Log {
             let is_current = listed.age == Age::Current;
             let id_seed = if listed.predates_log { None } else { Some(id_seed.as_str()) };
 
-            match File::open(&listed.path)
-                .and_then(|file| scan.adopt(FoundFile { file, name, is_current, id_seed }))
-            {
+            match listed.open().and_then(|file| scan.adopt(FoundFile { file, name, is_current, id_seed })) {
                 Err(error) if error.kind() != ErrorKind::NotFound => on_error(&listed.path, &error),
                 _ => {}
             }
@@ -247,15 +239,14 @@ impl Log {
         std::mem::take(&mut self.losses)
     }
 
-    /// Closes the active file if it has no new lines. The next scan must find it again, as after a restart.
+    /// Parks the active file if it has no new lines, so that its descriptor is free for a file that has some.
     fn close_quiet_file(&mut self, was_closed: bool) {
         if let Some(segment) = self.active_segment()
             && (was_closed || segment.is_idle_for(RENAMED_IDLE_TIMEOUT))
             && segment.measure().is_ok()
             && segment.bytes == segment.position.offset
         {
-            segment.close();
-            segment.is_awaited = true;
+            segment.park();
         }
     }
 
@@ -291,7 +282,8 @@ impl Log {
             return options.host.to_owned();
         };
         let is_rewritten = file.age == Age::Current
-            && File::open(&file.path)
+            && file
+                .open()
                 .is_ok_and(|opened| segment.inode != file.inode && !segment.position.matches(&opened));
         if is_rewritten || segment.is_truncated_to(&file.inode) {
             segment.detach_file();

@@ -54,7 +54,7 @@ pub(crate) struct Segment {
     /// Whether it is the log of a container that has ended, so that its deletion hides no lines.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_complete: bool,
-    /// Whether it was the log's newest file when the last run ended or when it was closed or parked, and has not
+    /// Whether it was the log's newest file when the last run ended or when it was parked, and has not
     /// been found since.
     #[serde(skip)]
     pub(crate) is_awaited: bool,

@@ -1,5 +1,5 @@
 //! Tests that each line is read exactly once across rotations, compression and restarts.
-use std::fs;
+use std::fs::{self, File};
 use std::io::Write;
 use std::time::Instant;
 
@@ -26,6 +26,11 @@ fn scan(log: &mut Log) -> Losses {
 }
 
 fn scan_under(limit: u64, log: &mut Log) -> Losses {
+    let files = Directories::default().files_of(&log.path, &[], &log.schemes);
+    scan_listed(limit, log, &files)
+}
+
+fn scan_listed(limit: u64, log: &mut Log, files: &[ListedFile]) -> Losses {
     let temp_dir = log.path.parent().unwrap().to_owned();
     let options = ScanOptions {
         host: "h",
@@ -36,8 +41,7 @@ fn scan_under(limit: u64, log: &mut Log) -> Losses {
         closes_quiet_files: false,
         budget: FileBudget::new(limit),
     };
-    let files = Directories::default().files_of(&log.path, &[], &log.schemes);
-    Losses { changed_files: 0, ..log.scan(&files, &options, Vec::new(), &mut |_, error| panic!("{error}")) }
+    Losses { changed_files: 0, ..log.scan(files, &options, Vec::new(), &mut |_, error| panic!("{error}")) }
 }
 
 fn read_all_lines(log: &mut Log) -> String {
@@ -235,6 +239,21 @@ fn a_deleted_parked_file_is_a_loss_of_its_own_size() {
     expire(&mut log.segments[0]);
     assert_eq!(scan_under(LOWEST_LIMIT, &mut log), Losses { bytes: 4, ..Losses::default() });
     assert_eq!(read_under(LOWEST_LIMIT, &mut log), "second\nthree\n");
+}
+
+#[test]
+fn a_rotation_after_the_listing_is_no_truncation() {
+    let (dir, mut log) = parked_log(&[("a.log", b"one\n")]);
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "one\n");
+    fs::write(&log.path, "one\ntwo\n").unwrap();
+    let files = Directories::default().files_of(&log.path, &[], &[]);
+    fs::rename(&log.path, dir.path().join("a.log.1")).unwrap();
+    fs::write(&log.path, "three\n").unwrap();
+
+    assert_eq!(scan_listed(LOWEST_LIMIT, &mut log, &files), Losses::default());
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "");
+    assert_eq!(scan_under(LOWEST_LIMIT, &mut log), Losses::default());
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "two\nthree\n");
 }
 
 #[test]

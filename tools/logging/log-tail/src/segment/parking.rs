@@ -25,10 +25,13 @@ pub(super) struct Parked {
 impl Segment {
     /// Parks the file if the budget does not admit it. A deleted file stays open, since it cannot be opened again.
     pub(crate) fn park_unless_admitted(&mut self, budget: FileBudget) {
-        let Some(file) = &self.file else { return };
-        if self.name.is_none() || budget.admits(file) {
-            return;
+        if self.name.is_some() && self.file.as_ref().is_some_and(|file| !budget.admits(file)) {
+            self.park();
         }
+    }
+
+    pub(crate) fn park(&mut self) {
+        let Some(file) = &self.file else { return };
 
         // This fails for a file that was truncated, which the next measurement notices.
         let end = Position::at_offset(file, self.bytes).unwrap_or_default();
@@ -52,9 +55,9 @@ impl Segment {
         self.name.is_some() && self.parked.is_some_and(|parked| parked.is_displaced)
     }
 
-    /// Whether the file is parked with unread lines, and the last scan has neither found it nor given it up.
+    /// Whether the file is parked and may have unread lines, and the last scan has neither found it nor given it up.
     pub(crate) fn is_parked_and_missing(&self) -> bool {
-        self.is_parked() && self.name.is_none() && self.unread_bytes() > 0
+        self.is_parked() && self.name.is_none() && (self.is_awaited || self.unread_bytes() > 0)
     }
 
     /// Opens a parked file again, or finds that it is displaced.
@@ -100,8 +103,8 @@ impl Segment {
         }
     }
 
-    /// Forgets the name, for a scan to find it again. A rotation can hide a file from one scan, so a parked file with
-    /// unread lines counts as just read, and is not given up at once.
+    /// Forgets the name, for a scan to find it again. A rotation can hide a file from one scan, so a parked file that
+    /// may have lines counts as just read, and is not given up at once.
     pub(crate) fn forget_name(&mut self) {
         let had_name = self.name.take().is_some();
         if had_name && self.is_parked_and_missing() {
