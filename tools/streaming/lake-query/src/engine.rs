@@ -9,6 +9,7 @@ use std::time::Duration;
 use cli::{Context, Error};
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{Field, FieldRef, Schema, SchemaRef};
+use datafusion::common::parquet_config::RowGroupRangeAssignment;
 use datafusion::common::utils::datafusion_strsim::levenshtein;
 use datafusion::common::{DataFusionError, SchemaError, TableReference};
 use datafusion::execution::SessionStateBuilder;
@@ -56,6 +57,10 @@ pub(crate) fn run_query(
         .build();
     let runtime = runtime.map_err(|error| Error::unavailable(context, error))?;
 
+    // The workers may all be blocked in a read, so this thread needs a timer that does not depend on them.
+    let timer = Builder::new_current_thread().enable_time().build();
+    let timer = timer.map_err(|error| Error::unavailable(context, error))?;
+
     // The spill directory is owned here, so that it is removed even if the engine does not shut down in time.
     let temp_dir = tempfile::tempdir().ok();
     let spill_dir = temp_dir.as_ref().map(|dir| dir.path().to_owned());
@@ -63,8 +68,8 @@ pub(crate) fn run_query(
     let task = runtime.spawn(async move { execute(request, sources, threads, spill_dir, &sender).await });
     let query_result = loop {
         // The timeout lets the loop notice a signal while no batch arrives.
-        let next_batch = runtime
-            .block_on(async { tokio::time::timeout(Duration::from_millis(50), receiver.recv()).await });
+        let next_batch =
+            timer.block_on(async { tokio::time::timeout(Duration::from_millis(50), receiver.recv()).await });
         if stop.is_requested() {
             break Err(Error::unavailable(context, stop.reason()));
         }
@@ -165,6 +170,9 @@ fn new_session(
 
     let mut config = SessionConfig::new().with_target_partitions(threads).with_information_schema(false);
     config.options_mut().execution.time_zone = Some("UTC".parse()?);
+    // Of two threads that share a file, the first would otherwise get every row group on their border.
+    config.options_mut().execution.parquet.row_group_range_assignment = RowGroupRangeAssignment::Midpoint;
+
     let state = SessionStateBuilder::new()
         .with_config(config)
         .with_runtime_env(runtime.build_arc()?)

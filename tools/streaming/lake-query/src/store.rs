@@ -32,6 +32,20 @@ enum Storage {
     Iceberg(&'static FileIo),
 }
 
+impl Storage {
+    /// Whether a name is known to be that of a file in the file system.
+    fn is_local(self, name: &str) -> bool {
+        matches!(self, Self::Iceberg(_)) && (name.starts_with("file:") || name.starts_with('/'))
+    }
+
+    fn read_range(self, name: &str, range: Range<u64>) -> Result<Vec<u8>, LakeError> {
+        match self {
+            Self::Parquet(lake) => lake.read_range(name, range).map_err(LakeError::from),
+            Self::Iceberg(io) => io.read_range(name, range),
+        }
+    }
+}
+
 impl fmt::Debug for Storage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Storage")
@@ -103,11 +117,12 @@ impl ObjectStore for LakeObjectStore {
             stream::empty().boxed()
         } else {
             let byte_range: Range<u64> = range.clone();
-            let read_result = tokio::task::spawn_blocking(move || match storage {
-                Storage::Parquet(lake) => lake.read_range(&name, byte_range).map_err(LakeError::from),
-                Storage::Iceberg(io) => io.read_range(&name, byte_range),
-            })
-            .await?;
+            let read_result = if storage.is_local(&name) {
+                // The scan waits for these bytes anyway, and waking another thread costs more than the read.
+                storage.read_range(&name, byte_range)
+            } else {
+                tokio::task::spawn_blocking(move || storage.read_range(&name, byte_range)).await?
+            };
             let bytes = read_result.map_err(|error| {
                 let error_message = error.to_string();
                 let _ = self.first_error.set(error);
