@@ -8,14 +8,14 @@ use datafusion::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::stats::Precision;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::common::{ColumnStatistics, Result, ScalarValue, Statistics};
+use datafusion::common::{ColumnStatistics, Result, ScalarValue, Statistics, internal_datafusion_err};
 use datafusion::datasource::TableType;
 use datafusion::datasource::listing::PartitionedFile;
 use datafusion::datasource::physical_plan::parquet::ParquetRowSelection;
 use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, ParquetSource};
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::execution::object_store::ObjectStoreUrl;
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
 use datafusion::parquet::arrow::arrow_reader::RowSelection;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{CastExpr, Column, Literal as LiteralExpr};
@@ -24,6 +24,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use lake::iceberg::{ScanFile, Table};
 use lake::iceberg_spec::{Literal, NameMapping, TableMetadata, Type};
 
+use crate::file_filter::{ColumnRange, Comparison, MatchingRows};
 use crate::iceberg_types::{Conversion, find_field, table_field};
 use crate::partition_column::PartitionColumn;
 use crate::store::LakeObjectStore;
@@ -34,9 +35,16 @@ pub(crate) struct IcebergTable {
     columns: Arc<[TableColumn]>,
     partitions: Arc<[PartitionColumn]>,
     mapping: Arc<NameMapping>,
-    files: Vec<PartitionedFile>,
-    row_count: usize,
+    files: Vec<TableFile>,
     store_url: ObjectStoreUrl,
+}
+
+#[derive(Debug)]
+struct TableFile {
+    file: PartitionedFile,
+    row_count: usize,
+    /// The range of each column of the table's schema.
+    ranges: Vec<ColumnRange>,
 }
 
 /// A column, and how to find it in a file.
@@ -97,7 +105,10 @@ impl IcebergTable {
             .filter(|partition| source_index(partition).is_some())
             .collect();
 
-        let partitioned_file = |scan: &ScanFile| {
+        let partition_ids = partitions.iter().map(|partition| partition.source_id);
+        let source_ids: Vec<_> = columns.iter().map(|column| column.id).chain(partition_ids).collect();
+
+        let table_file = |scan: &ScanFile| {
             let path = store.add_iceberg_file(&scan.file.file_path, scan.file.file_size_in_bytes);
             let mut column_statistics: Vec<_> =
                 columns.iter().map(|column| column_statistics(scan, column, metadata)).collect();
@@ -107,14 +118,23 @@ impl IcebergTable {
                 column_statistics.push(source.unwrap_or_else(ColumnStatistics::new_unknown));
             }
 
+            let range = |(bounds, id): (_, &i32)| {
+                ColumnRange::new(bounds, null_count(scan, *id, metadata), scan.file.record_count)
+            };
+            let ranges = column_statistics.iter().zip(&source_ids).map(range).collect();
+
+            let row_count = live_row_count(scan);
             let statistics = Statistics {
-                num_rows: Precision::Inexact(live_row_count(scan)),
+                num_rows: Precision::Inexact(row_count),
                 total_byte_size: Precision::Absent,
                 column_statistics,
             };
-            let file = PartitionedFile::new(path, scan.file.file_size_in_bytes)
+            let mut file = PartitionedFile::new(path, scan.file.file_size_in_bytes)
                 .with_statistics(Arc::new(statistics));
-            if scan.deleted_rows.is_empty() { file } else { file.with_extension(live_rows(scan)) }
+            if !scan.deleted_rows.is_empty() {
+                file = file.with_extension(live_rows(scan));
+            }
+            TableFile { file, row_count, ranges }
         };
 
         let fields = columns
@@ -124,13 +144,39 @@ impl IcebergTable {
 
         Self {
             schema: Arc::new(Schema::new(fields.cloned().collect::<Vec<_>>())),
-            files: files.iter().map(partitioned_file).collect(),
-            row_count: files.iter().map(live_row_count).sum(),
+            files: files.iter().map(table_file).collect(),
             columns: columns.into(),
             partitions: partitions.into(),
             mapping: Arc::new(NameMapping::new(metadata)),
             store_url,
         }
+    }
+
+    /// Returns `Exact` if a filter needs nothing more than a choice of files, and `Inexact` if that helps.
+    fn pushdown(&self, filter: &Expr) -> TableProviderFilterPushDown {
+        let Some(comparison) = Comparison::parse(filter, &self.schema) else {
+            return TableProviderFilterPushDown::Unsupported;
+        };
+
+        let results: Vec<_> = self.files.iter().map(|file| comparison.evaluate(&file.ranges)).collect();
+        if !results.contains(&MatchingRows::Unknown) {
+            TableProviderFilterPushDown::Exact
+        } else if results.contains(&MatchingRows::None) {
+            TableProviderFilterPushDown::Inexact
+        } else {
+            TableProviderFilterPushDown::Unsupported
+        }
+    }
+
+    /// Returns the files that may have rows for the filters which [`Self::pushdown`] has accepted.
+    fn select_files(&self, filters: &[Expr]) -> Result<Vec<&TableFile>> {
+        let mut files: Vec<_> = self.files.iter().collect();
+        for filter in filters {
+            let comparison = Comparison::parse(filter, &self.schema)
+                .ok_or_else(|| internal_datafusion_err!("a scan cannot apply the filter {filter}"))?;
+            files.retain(|file| comparison.evaluate(&file.ranges) != MatchingRows::None);
+        }
+        Ok(files)
     }
 }
 
@@ -149,6 +195,15 @@ fn live_rows(scan: &ScanFile) -> ParquetRowSelection {
     let starts = std::iter::once(0).chain(deleted().map(|position| position + 1));
     let ranges = starts.zip(deleted().chain([row_count])).map(|(start, end)| start..end);
     ParquetRowSelection::new(RowSelection::from_consecutive_ranges(ranges, row_count))
+}
+
+/// Returns the number of nulls that a file has in a column, if the manifest specifies it.
+fn null_count(scan: &ScanFile, field_id: i32, metadata: &TableMetadata) -> Option<u64> {
+    if scan.file.identity_value(field_id, metadata).is_some() {
+        return Some(0);
+    }
+    let count = scan.file.null_value_counts.get(&field_id)?;
+    u64::try_from(*count).ok()
 }
 
 /// Returns a file's bounds for a column. They may be wider than its values, which is safe for skipping.
@@ -207,19 +262,28 @@ impl TableProvider for IcebergTable {
         TableType::Base
     }
 
+    fn supports_filters_pushdown(&self, filters: &[&Expr]) -> Result<Vec<TableProviderFilterPushDown>> {
+        Ok(filters.iter().map(|filter| self.pushdown(filter)).collect())
+    }
+
     async fn scan(
         &self,
         state: &dyn Session,
         projection: Option<&[usize]>,
-        _filters: &[Expr],
+        filters: &[Expr],
         limit: Option<usize>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
+        // DataFusion divides the files among the threads by size, so those that it would skip must be gone by then.
+        let files = self.select_files(filters)?;
+        let row_count = files.iter().map(|file| file.row_count).sum();
+        let files = files.into_iter().map(|file| file.file.clone()).collect();
+
         let source = ParquetSource::new(self.schema())
             .with_table_parquet_options(state.default_table_options().parquet);
         let scan = FileScanConfigBuilder::new(self.store_url.clone(), Arc::new(source))
-            .with_file_group(FileGroup::new(self.files.clone()))
+            .with_file_group(FileGroup::new(files))
             .with_statistics(
-                Statistics::new_unknown(&self.schema).with_num_rows(Precision::Inexact(self.row_count)),
+                Statistics::new_unknown(&self.schema).with_num_rows(Precision::Inexact(row_count)),
             )
             .with_expr_adapter(Some(Arc::new(FieldIdAdapter {
                 columns: Arc::clone(&self.columns),

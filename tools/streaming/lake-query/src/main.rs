@@ -130,6 +130,7 @@
 mod athena;
 mod catalog;
 mod engine;
+mod file_filter;
 mod iceberg_table;
 mod iceberg_types;
 mod interner;
