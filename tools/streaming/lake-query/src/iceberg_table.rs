@@ -24,10 +24,14 @@ use datafusion::physical_plan::ExecutionPlan;
 use lake::iceberg::{ScanFile, Table};
 use lake::iceberg_spec::{Literal, NameMapping, TableMetadata, Type};
 
+use crate::dictionary_scan::DictionaryColumns;
 use crate::file_filter::{ColumnRange, Comparison, MatchingRows};
 use crate::iceberg_types::{Conversion, find_field, table_field};
 use crate::partition_column::PartitionColumn;
 use crate::store::LakeObjectStore;
+
+/// The compressed size of a row up to which a column of strings is taken to have a small dictionary.
+const MAX_DICTIONARY_ROW_BYTES: u64 = 3;
 
 #[derive(Debug)]
 pub(crate) struct IcebergTable {
@@ -91,8 +95,6 @@ impl IcebergTable {
             });
         }
 
-        let source_index =
-            |partition: &PartitionColumn| columns.iter().position(|column| column.id == partition.source_id);
         let is_column = |name: &str| fields.iter().any(|field| field.name.eq_ignore_ascii_case(name));
         let partitions = metadata
             .default_spec()
@@ -102,39 +104,12 @@ impl IcebergTable {
 
         let partitions: Vec<_> = partitions
             .filter_map(PartitionColumn::new)
-            .filter(|partition| source_index(partition).is_some())
+            .filter(|partition| source_index(partition, &columns).is_some())
             .collect();
-
-        let partition_ids = partitions.iter().map(|partition| partition.source_id);
-        let source_ids: Vec<_> = columns.iter().map(|column| column.id).chain(partition_ids).collect();
 
         let table_file = |scan: &ScanFile| {
             let path = store.add_iceberg_file(&scan.file.file_path, scan.file.file_size_in_bytes);
-            let mut column_statistics: Vec<_> =
-                columns.iter().map(|column| column_statistics(scan, column, metadata)).collect();
-            for partition in &partitions {
-                let source =
-                    source_index(partition).map(|index| partition.statistics(&column_statistics[index]));
-                column_statistics.push(source.unwrap_or_else(ColumnStatistics::new_unknown));
-            }
-
-            let range = |(bounds, id): (_, &i32)| {
-                ColumnRange::new(bounds, null_count(scan, *id, metadata), scan.file.record_count)
-            };
-            let ranges = column_statistics.iter().zip(&source_ids).map(range).collect();
-
-            let row_count = live_row_count(scan);
-            let statistics = Statistics {
-                num_rows: Precision::Inexact(row_count),
-                total_byte_size: Precision::Absent,
-                column_statistics,
-            };
-            let mut file = PartitionedFile::new(path, scan.file.file_size_in_bytes)
-                .with_statistics(Arc::new(statistics));
-            if !scan.deleted_rows.is_empty() {
-                file = file.with_extension(live_rows(scan));
-            }
-            TableFile { file, row_count, ranges }
+            TableFile::new(path, scan, table, &columns, &partitions)
         };
 
         let fields = columns
@@ -180,12 +155,57 @@ impl IcebergTable {
     }
 }
 
-fn to_usize(count: u64) -> usize {
-    usize::try_from(count).unwrap_or(usize::MAX)
+impl TableFile {
+    fn new(
+        path: String,
+        scan: &ScanFile,
+        table: &Table,
+        columns: &[TableColumn],
+        partitions: &[PartitionColumn],
+    ) -> Self {
+        let metadata = table.metadata();
+        let mut column_statistics: Vec<_> =
+            columns.iter().map(|column| column_statistics(scan, column, metadata)).collect();
+        let mut null_counts: Vec<_> =
+            columns.iter().map(|column| null_count(scan, column, metadata)).collect();
+        for partition in partitions {
+            let source = source_index(partition, columns);
+            let statistics = source.map(|index| partition.statistics(&column_statistics[index]));
+            column_statistics.push(statistics.unwrap_or_else(ColumnStatistics::new_unknown));
+            null_counts.push(source.and_then(|index| null_counts[index]));
+        }
+
+        let range = |(bounds, null_count)| ColumnRange::new(bounds, null_count, scan.file.record_count);
+        let ranges = column_statistics.iter().zip(null_counts).map(range).collect();
+
+        let row_count = to_usize(scan.file.record_count) - scan.deleted_rows.len();
+        let statistics = Statistics {
+            num_rows: Precision::Inexact(row_count),
+            total_byte_size: Precision::Absent,
+            column_statistics,
+        };
+
+        let mut file =
+            PartitionedFile::new(path, scan.file.file_size_in_bytes).with_statistics(Arc::new(statistics));
+        if !scan.deleted_rows.is_empty() {
+            file = file.with_extension(live_rows(scan));
+        }
+        // Other writers may store an Arrow schema with a type that the reader cannot return as a dictionary.
+        if table.topic().is_some() {
+            file = file.with_extension(dictionary_columns(scan, columns));
+        }
+
+        Self { file, row_count, ranges }
+    }
 }
 
-fn live_row_count(scan: &ScanFile) -> usize {
-    to_usize(scan.file.record_count) - scan.deleted_rows.len()
+/// Returns the index of the column from which a partition is derived.
+fn source_index(partition: &PartitionColumn, columns: &[TableColumn]) -> Option<usize> {
+    columns.iter().position(|column| column.id == partition.source_id)
+}
+
+fn to_usize(count: u64) -> usize {
+    usize::try_from(count).unwrap_or(usize::MAX)
 }
 
 /// Selects the ranges of a file's rows between the deleted ones.
@@ -197,12 +217,25 @@ fn live_rows(scan: &ScanFile) -> ParquetRowSelection {
     ParquetRowSelection::new(RowSelection::from_consecutive_ranges(ranges, row_count))
 }
 
+fn dictionary_columns(scan: &ScanFile, columns: &[TableColumn]) -> DictionaryColumns {
+    let max_bytes = scan.file.record_count.saturating_mul(MAX_DICTIONARY_ROW_BYTES);
+    let mut indices = Vec::new();
+    for (index, column) in columns.iter().enumerate() {
+        let bytes = scan.file.column_sizes.get(&column.id);
+        let is_small = bytes.is_some_and(|bytes| bytes.cast_unsigned() <= max_bytes);
+        if is_small && column.field_type == Type::String {
+            indices.push(index);
+        }
+    }
+    DictionaryColumns(indices)
+}
+
 /// Returns the number of nulls that a file has in a column, if the manifest specifies it.
-fn null_count(scan: &ScanFile, field_id: i32, metadata: &TableMetadata) -> Option<u64> {
-    if scan.file.identity_value(field_id, metadata).is_some() {
+fn null_count(scan: &ScanFile, column: &TableColumn, metadata: &TableMetadata) -> Option<u64> {
+    if scan.file.identity_value(column.id, metadata).is_some() {
         return Some(0);
     }
-    let count = scan.file.null_value_counts.get(&field_id)?;
+    let count = scan.file.null_value_counts.get(&column.id)?;
     u64::try_from(*count).ok()
 }
 
@@ -289,6 +322,7 @@ impl TableProvider for IcebergTable {
                 columns: Arc::clone(&self.columns),
                 partitions: Arc::clone(&self.partitions),
                 mapping: Arc::clone(&self.mapping),
+                scan_schema: self.schema(),
                 file_schema: self.schema(),
             })))
             .with_projection_indices(projection.map(<[usize]>::to_vec))?
@@ -305,15 +339,18 @@ struct FieldIdAdapter {
     columns: Arc<[TableColumn]>,
     partitions: Arc<[PartitionColumn]>,
     mapping: Arc<NameMapping>,
+    /// The table's schema, in which a scan may have made a column a dictionary.
+    scan_schema: SchemaRef,
     file_schema: SchemaRef,
 }
 
 impl PhysicalExprAdapterFactory for FieldIdAdapter {
-    fn create(&self, _: SchemaRef, file_schema: SchemaRef) -> Result<Arc<dyn PhysicalExprAdapter>> {
+    fn create(&self, scan_schema: SchemaRef, file_schema: SchemaRef) -> Result<Arc<dyn PhysicalExprAdapter>> {
         Ok(Arc::new(Self {
             columns: Arc::clone(&self.columns),
             partitions: Arc::clone(&self.partitions),
             mapping: Arc::clone(&self.mapping),
+            scan_schema,
             file_schema,
         }))
     }
@@ -341,9 +378,10 @@ impl PhysicalExprAdapter for FieldIdAdapter {
 
 impl FieldIdAdapter {
     fn file_column(&self, column: &TableColumn) -> Result<Arc<dyn PhysicalExpr>> {
+        let target = self.scan_schema.field_with_name(column.field.name())?;
         let fields = self.file_schema.fields();
         let Some(index) = find_field(fields, column.id, &self.mapping) else {
-            return Ok(Arc::new(LiteralExpr::new(ScalarValue::try_new_null(column.field.data_type())?)));
+            return Ok(Arc::new(LiteralExpr::new(ScalarValue::try_new_null(target.data_type())?)));
         };
         let file_column = Arc::new(Column::new(fields[index].name(), index));
         if column.field_type.is_nested() || column.field_type == Type::Uuid {
@@ -355,9 +393,9 @@ impl FieldIdAdapter {
             }));
         }
 
-        if fields[index].data_type() == column.field.data_type() {
+        if fields[index].data_type() == target.data_type() {
             return Ok(file_column);
         }
-        Ok(Arc::new(CastExpr::new_with_target_field(file_column, Arc::clone(&column.field), None)))
+        Ok(Arc::new(CastExpr::new_with_target_field(file_column, Arc::new(target.clone()), None)))
     }
 }

@@ -2,10 +2,16 @@
 //!
 //! A `StringViewArray` has a 16-byte view for each row. A short string is stored inline in its view. The view
 //! of a long string points into the array's buffers, which rows from the same Parquet dictionary share. So a
-//! view that was seen before usually identifies the string without a comparison of its bytes.
+//! view that was seen before usually identifies the string without a comparison of its bytes. In a
+//! `DictionaryArray`, a row's key does that.
 
-use datafusion::arrow::array::{Array, MAX_INLINE_VIEW_LEN, StringViewArray, StringViewBuilder};
+use std::sync::Arc;
+
+use datafusion::arrow::array::{
+    Array, ArrayRef, AsArray, Int32DictionaryArray, MAX_INLINE_VIEW_LEN, StringViewArray, StringViewBuilder,
+};
 use datafusion::arrow::buffer::Buffer;
+use datafusion::arrow::datatypes::ArrowNativeType;
 use foldhash::HashMap;
 
 /// The estimated overhead per string: its map entry, the map's spare capacity, and two views.
@@ -14,6 +20,8 @@ const ENTRY_OVERHEAD_BYTES: usize = 96;
 const CACHE_BITS: u32 = 16;
 /// A sentinel that matches no real view: its string would be 4 GiB long.
 const NO_VIEW: u128 = u128::MAX;
+/// A sentinel for an entry of a dictionary that no row has used yet.
+const NO_ID: usize = usize::MAX;
 
 /// A set of distinct strings with consecutive IDs. Null counts as one of them.
 #[derive(Default)]
@@ -30,6 +38,10 @@ pub(crate) struct StringInterner {
     buffers: Vec<Buffer>,
     /// The IDs whose entry in `views` is valid only with `buffers`.
     buffer_dependent_ids: Vec<usize>,
+    /// The dictionary of the previous batch.
+    dictionary: Option<ArrayRef>,
+    /// The ID of each of its entries.
+    entry_ids: Vec<usize>,
 }
 
 impl StringInterner {
@@ -72,6 +84,30 @@ impl StringInterner {
         }
     }
 
+    /// Like [`Self::intern`], for a dictionary of the type `Utf8`. An entry that no row uses gets no ID.
+    pub(crate) fn intern_dictionary(&mut self, column: &Int32DictionaryArray, ids: &mut Vec<usize>) {
+        self.track_dictionary(column.values());
+        let entries = column.values().as_string::<i32>();
+        let nulls = column.logical_nulls();
+        let mut entry_ids = std::mem::take(&mut self.entry_ids);
+        ids.resize(column.len(), 0);
+
+        for (row, (id, key)) in ids.iter_mut().zip(column.keys().values()).enumerate() {
+            if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
+                *id = self.null_id.unwrap_or_else(|| self.insert(None));
+                continue;
+            }
+
+            let entry_id = &mut entry_ids[key.as_usize()];
+            if *entry_id == NO_ID {
+                *entry_id = self.get_or_insert(entries.value(key.as_usize()));
+            }
+            *id = *entry_id;
+        }
+
+        self.entry_ids = entry_ids;
+    }
+
     /// Returns all strings, indexed by ID.
     pub(crate) fn finish(mut self) -> StringViewArray {
         self.strings.finish()
@@ -89,6 +125,18 @@ impl StringInterner {
             }
         }
         is_same
+    }
+
+    /// Looks up the entries of `dictionary`, unless it is that of the previous batch.
+    fn track_dictionary(&mut self, dictionary: &ArrayRef) {
+        if self.dictionary.as_ref().is_some_and(|previous| Arc::ptr_eq(previous, dictionary)) {
+            return;
+        }
+
+        let find_id =
+            |entry: Option<&str>| entry.and_then(|text| self.ids.get(text)).copied().unwrap_or(NO_ID);
+        self.entry_ids = dictionary.as_string::<i32>().iter().map(find_id).collect();
+        self.dictionary = Some(Arc::clone(dictionary));
     }
 
     fn intern_and_cache(&mut self, text: &str, view: u128) -> usize {
@@ -142,6 +190,8 @@ fn cache_slot(view: u128) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use datafusion::arrow::array::StringArray;
+
     use super::*;
 
     fn intern_column(interner: &mut StringInterner, column: &StringViewArray) -> Vec<usize> {
@@ -159,6 +209,27 @@ mod tests {
             assert_eq!(intern_column(&mut interner, &column), [0, 1, 2, 3, 4, 0, 1, 2, 3, 4]);
         }
         assert_eq!(interner.finish().iter().collect::<Vec<_>>(), values);
+    }
+
+    #[test]
+    fn only_the_entries_that_rows_use_get_an_id() {
+        let first: ArrayRef = Arc::new(StringArray::from(vec![Some("unused"), Some("a"), Some("b"), None]));
+        let second: ArrayRef = Arc::new(StringArray::from(vec!["b", "c", "a", "c"]));
+        let empty: ArrayRef = Arc::new(StringArray::new_null(0));
+
+        let mut interner = StringInterner::default();
+        let mut ids = Vec::new();
+        for (dictionary, keys, expected) in [
+            (&first, vec![Some(1), None, Some(1)], vec![0, 1, 0]),
+            (&first, vec![Some(2), Some(3), Some(1)], vec![2, 1, 0]),
+            (&second, vec![Some(0), Some(1), Some(2), Some(3)], vec![2, 3, 0, 3]),
+            (&empty, vec![None], vec![1]),
+        ] {
+            let column = Int32DictionaryArray::new(keys.into(), Arc::clone(dictionary));
+            interner.intern_dictionary(&column, &mut ids);
+            assert_eq!(ids, expected);
+        }
+        assert_eq!(interner.finish().iter().collect::<Vec<_>>(), [Some("a"), None, Some("b"), Some("c")]);
     }
 
     #[test]

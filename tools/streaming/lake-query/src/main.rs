@@ -129,6 +129,7 @@
 // or plots. `catalog` implements the subcommands.
 mod athena;
 mod catalog;
+mod dictionary_scan;
 mod engine;
 mod file_filter;
 mod iceberg_table;

@@ -9,6 +9,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray, RecordBatch};
+use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode, TreeNodeRecursion};
 use datafusion::common::{DataFusionError, Result};
@@ -18,6 +19,7 @@ use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, GroupClusteringMode};
 use datafusion::physical_plan::execution_plan::{ChildrenPropertiesMode, ReplaceChildrenOptions};
@@ -25,6 +27,7 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use crate::dictionary_scan::{uses_column, with_dictionary};
 use crate::interner::StringInterner;
 
 /// The supported aggregate functions, which keep only one or two values per group.
@@ -38,7 +41,7 @@ pub(crate) struct StringAggregateRule;
 
 impl PhysicalOptimizerRule for StringAggregateRule {
     fn optimize(&self, plan: Arc<dyn ExecutionPlan>, _: &ConfigOptions) -> Result<Arc<dyn ExecutionPlan>> {
-        plan.transform_up(|node| Ok(Transformed::yes(replace_if_supported(node)))).data()
+        plan.transform_up(|node| replace_if_supported(node).map(Transformed::yes)).data()
     }
 
     fn name(&self) -> &'static str {
@@ -52,11 +55,25 @@ impl PhysicalOptimizerRule for StringAggregateRule {
 
 /// Wraps `node` in a [`StringAggregateExec`] if it is a supported aggregation, and otherwise returns it
 /// unchanged.
-fn replace_if_supported(node: Arc<dyn ExecutionPlan>) -> Arc<dyn ExecutionPlan> {
-    match node.downcast_ref::<AggregateExec>().filter(|aggregate| is_supported(aggregate)) {
-        Some(aggregate) => Arc::new(StringAggregateExec(Arc::new(aggregate.clone()))),
-        None => node,
+fn replace_if_supported(node: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+    let Some(aggregate) = node.downcast_ref::<AggregateExec>().filter(|aggregate| is_supported(aggregate))
+    else {
+        return Ok(node);
+    };
+
+    let input = dictionary_input(aggregate)?.unwrap_or_else(|| Arc::clone(aggregate.input()));
+    Ok(Arc::new(StringAggregateExec { aggregate: Arc::new(aggregate.clone()), input }))
+}
+
+/// Returns an input like that of `aggregate` with the key as a dictionary, if there is one.
+fn dictionary_input(aggregate: &AggregateExec) -> Result<Option<Arc<dyn ExecutionPlan>>> {
+    let Some(key) = aggregate.group_expr().expr()[0].0.downcast_ref::<Column>() else { return Ok(None) };
+    let mut arguments = aggregate.aggr_expr().iter().flat_map(|function| function.expressions());
+    if arguments.any(|argument| uses_column(&argument, key)) {
+        return Ok(None);
     }
+
+    with_dictionary(aggregate.input(), key.index())
 }
 
 fn is_supported(aggregate: &AggregateExec) -> bool {
@@ -79,12 +96,17 @@ fn is_supported(aggregate: &AggregateExec) -> bool {
 
 /// An operator that replaces the wrapped partial aggregation.
 #[derive(Debug)]
-struct StringAggregateExec(Arc<AggregateExec>);
+struct StringAggregateExec {
+    aggregate: Arc<AggregateExec>,
+    /// The input of `aggregate`, or one that differs only in having the key as a dictionary.
+    input: Arc<dyn ExecutionPlan>,
+}
 
 impl DisplayAs for StringAggregateExec {
     fn fmt_as(&self, format: DisplayFormatType, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str("Tally for ")?;
-        self.0.fmt_as(format, f)
+        let has_dictionary = !Arc::ptr_eq(&self.input, self.aggregate.input());
+        f.write_str(if has_dictionary { "Tally by dictionary for " } else { "Tally for " })?;
+        self.aggregate.fmt_as(format, f)
     }
 }
 
@@ -94,18 +116,18 @@ impl ExecutionPlan for StringAggregateExec {
     }
 
     fn properties(&self) -> &Arc<PlanProperties> {
-        self.0.properties()
+        self.aggregate.properties()
     }
 
     fn children(&self) -> Vec<&Arc<dyn ExecutionPlan>> {
-        self.0.children()
+        vec![&self.input]
     }
 
     fn apply_expressions(
         &self,
         apply: &mut dyn FnMut(&Arc<dyn PhysicalExpr>) -> Result<TreeNodeRecursion>,
     ) -> Result<TreeNodeRecursion> {
-        self.0.apply_expressions(apply)
+        self.aggregate.apply_expressions(apply)
     }
 
     fn with_new_children(
@@ -113,14 +135,14 @@ impl ExecutionPlan for StringAggregateExec {
         children: Vec<Arc<dyn ExecutionPlan>>,
     ) -> Result<Arc<dyn ExecutionPlan>> {
         let options = ReplaceChildrenOptions::new(ChildrenPropertiesMode::Recompute);
-        Arc::clone(&self.0).replace_children(children, options).map(replace_if_supported)
+        Arc::clone(&self.aggregate).replace_children(children, options).and_then(replace_if_supported)
     }
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
         let batch_size = context.session_config().batch_size();
         let memory = MemoryConsumer::new("Tally").with_can_spill(true).register(context.memory_pool());
-        let groups = GroupState::new(Arc::clone(&self.0), memory)?;
-        let input_stream = self.0.input().execute(partition, context)?;
+        let groups = GroupState::new(Arc::clone(&self.aggregate), memory)?;
+        let input_stream = self.input.execute(partition, context)?;
         let aggregated_batches = stream::try_unfold(Some((groups, input_stream)), |state| async move {
             let Some((mut groups, mut input_stream)) = state else { return Ok::<_, DataFusionError>(None) };
             while let Some(rows) = input_stream.try_next().await? {
@@ -179,14 +201,18 @@ impl GroupState {
             self.aggregate.aggr_expr().iter().map(arguments).collect::<Result<_>>()?;
 
         if self.should_skip_grouping {
-            let mut columns = vec![keys];
+            let mut columns = vec![cast(&keys, &DataType::Utf8View)?];
             for (accumulator, values) in self.accumulators.iter().zip(&argument_arrays) {
                 columns.extend(accumulator.convert_to_state(values, None)?);
             }
             return Ok(Some(RecordBatch::try_new(self.aggregate.schema(), columns)?));
         }
 
-        self.keys.intern(keys.as_string_view(), &mut self.group_indices);
+        match keys.as_dictionary_opt() {
+            Some(keys) => self.keys.intern_dictionary(keys, &mut self.group_indices),
+            None => self.keys.intern(keys.as_string_view(), &mut self.group_indices),
+        }
+
         let mut memory_bytes = self.keys.memory_bytes();
         for (accumulator, values) in self.accumulators.iter_mut().zip(&argument_arrays) {
             accumulator.update_batch(values, &self.group_indices, None, self.keys.count())?;
