@@ -34,8 +34,12 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before each connection that waits for the server's shutdown.
 const WATCH_PAUSE: Duration = Duration::from_secs(2);
 const CHUNK_BYTES: usize = 256 << 10;
-/// The least room for a read. Most chunks are one transaction, so many of them share an allocation.
+/// The least room for a read. Most chunks are small, so many of them share an allocation.
 const MIN_READ_BYTES: usize = 64 << 10;
+/// The server writes each message by itself, and waking up for each costs more than decoding it. So a pause follows a
+/// chunk that is too small for a backlog, unless the caller waits.
+const GATHER_PAUSE: Duration = Duration::from_millis(10);
+const MIN_BACKLOG_BYTES: usize = 32 << 10;
 const MAX_QUEUED_CHUNKS: usize = 16;
 /// The tag and the length.
 const HEADER_BYTES: usize = 5;
@@ -51,13 +55,15 @@ pub(super) enum Event {
     Keepalive(u64),
 }
 
-/// What the thread of the socket tells the server.
+/// What the caller tells the thread of the socket, and through it the server.
 #[derive(Default)]
 struct Feedback {
     confirmed_lsn: AtomicU64,
     /// That LSN until the server has been told to discard the log before it, and then 0.
     unsent_lsn: AtomicU64,
     is_due: Notify,
+    /// Signals that the caller waits for a chunk.
+    is_awaited: Notify,
 }
 
 /// A running `START_REPLICATION`.
@@ -270,20 +276,7 @@ impl Session {
         shutdown: impl Future<Output = ()>,
     ) -> io::Result<()> {
         let (mut input, mut output) = tokio::io::split(self.socket);
-        let receive = async {
-            let mut chunk = BytesMut::new();
-            loop {
-                if chunk.capacity() < MIN_READ_BYTES {
-                    chunk.reserve(CHUNK_BYTES);
-                }
-
-                if input.read_buf(&mut chunk).await? == 0 {
-                    return io::Result::<()>::Err(io::Error::other("the server has closed the connection"));
-                } else if chunks.send(Ok(chunk.split())).await.is_err() {
-                    return Ok(());
-                }
-            }
-        };
+        let receive = forward_chunks(&mut input, chunks, &feedback.is_awaited);
 
         let report = async {
             loop {
@@ -310,6 +303,49 @@ impl Session {
         timeout(CLOSE_TIMEOUT, close).await.ok();
         Ok(())
     }
+}
+
+/// Passes on what arrives, until the receiver is closed.
+async fn forward_chunks(
+    input: &mut (impl AsyncRead + Unpin),
+    chunks: &mpsc::Sender<io::Result<BytesMut>>,
+    is_awaited: &Notify,
+) -> io::Result<()> {
+    let mut chunk = BytesMut::new();
+
+    // The room in the queue comes first, so that no pause follows a chunk that has waited while more arrived.
+    while let Ok(room) = chunks.reserve().await {
+        let result = read_arrived(input, &mut chunk).await;
+        let is_backlog = chunk.len() >= MIN_BACKLOG_BYTES;
+
+        // The last bytes before the end may have the server's reason.
+        room.send(Ok(chunk.split()));
+        result?;
+
+        if !is_backlog {
+            _ = timeout(GATHER_PAUSE, is_awaited.notified()).await;
+        }
+    }
+
+    Ok(())
+}
+
+/// Waits for bytes, and then appends all that have arrived and fit. With TLS, one read may give only one message.
+async fn read_arrived(input: &mut (impl AsyncRead + Unpin), chunk: &mut BytesMut) -> io::Result<()> {
+    if chunk.capacity() < MIN_READ_BYTES {
+        chunk.reserve(CHUNK_BYTES);
+    }
+
+    let mut byte_count = input.read_buf(chunk).await?;
+    while byte_count > 0 {
+        if chunk.len() == chunk.capacity() {
+            return Ok(());
+        }
+        let Some(result) = input.read_buf(chunk).now_or_never() else { return Ok(()) };
+        byte_count = result?;
+    }
+
+    Err(io::Error::other("the server has closed the connection"))
 }
 
 fn application_name(server: &Server) -> &str {
@@ -442,6 +478,10 @@ impl Replication {
                 // Even a timeout of zero sleeps until the timer's next tick.
                 None if max_wait.is_zero() && self.is_silent() => return Ok(None),
                 None => {
+                    if !max_wait.is_zero() && self.chunks.is_empty() {
+                        self.feedback.is_awaited.notify_one();
+                    }
+
                     let received = catalog.wait(async { timeout(max_wait, self.chunks.recv()).await })?;
                     self.has_timed_out = received.is_err();
                     let Ok(chunk) = received else { return Ok(None) };
@@ -525,6 +565,18 @@ mod tests {
         stream.chunks.try_recv().unwrap().unwrap();
         drop(sender);
         assert!(!stream.is_silent());
+    }
+
+    #[test]
+    fn what_has_arrived_is_one_chunk_even_before_the_end() {
+        let mut input = AsyncReadExt::chain(&b"ab"[..], &b"cd"[..]);
+        let (sender, mut chunks) = mpsc::channel(4);
+        let runtime = Builder::new_current_thread().enable_all().build().unwrap();
+
+        let error = runtime.block_on(forward_chunks(&mut input, &sender, &Notify::new())).unwrap_err();
+        assert_eq!(error.to_string(), "the server has closed the connection");
+        assert_eq!(chunks.try_recv().unwrap().unwrap(), "abcd");
+        assert!(chunks.is_empty());
     }
 
     proptest! {
