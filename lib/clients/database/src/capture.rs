@@ -132,6 +132,10 @@ pub enum Progress {
 ///    bookmarks and [`Self::position`], and then calls [`Self::confirm`].
 #[expect(clippy::missing_errors_doc, reason = "each method fails on a database error")]
 pub trait ChangeLog {
+    /// Returns the log's connection, if it can serve other queries too.
+    fn catalog(&self) -> Option<&dyn Catalog> {
+        None
+    }
     /// Checks the rights that opening the log has not checked, without disturbing a running reader.
     fn check_access(&mut self) -> Result<()> {
         Ok(())
@@ -201,6 +205,15 @@ pub trait ChangeLog {
     fn retained_bytes(&mut self) -> Result<Option<u64>> {
         Ok(None)
     }
+}
+
+/// Short queries about tables on an open connection, which spare a login for each table.
+#[expect(clippy::missing_errors_doc, reason = "each method fails on a database error")]
+pub trait Catalog {
+    /// Like [`Reader::open`]. The caller must drop the reader before it uses the log or the catalog again.
+    fn open_table(&self, options: ReadOptions) -> Result<Reader>;
+    /// Returns the value of [`SourceColumns::collations`] for a table.
+    fn collations(&self, table: &str) -> Result<BTreeMap<String, String>>;
 }
 
 /// Connects, and changes nothing.

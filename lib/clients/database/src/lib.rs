@@ -60,7 +60,9 @@ pub use overlap::{Overlap, SeenRow};
 #[cfg(not(minimal_build))]
 #[doc(hidden)]
 pub use postgres::count_stream_messages;
-pub use reader::{Batch, ReadOptions, Reader, Warning, collations, first_rows_of, relations, table_names};
+pub use reader::{
+    Batch, ReadOptions, Reader, Warning, collations, first_rows_of, first_rows_with, relations, table_names,
+};
 pub use scalar::Scalar;
 pub use schema::{describe_key_change, describe_schema_change, is_same_key, remember_key};
 pub use url::{

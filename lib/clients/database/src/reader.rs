@@ -302,13 +302,26 @@ pub fn first_rows_of(
     password: Option<&str>,
     options: &ReadOptions,
 ) -> Result<Option<KeyRange>> {
+    first_rows_with(range, rows, options, |options| Reader::open(url, password, options))
+}
+
+/// Like [`first_rows_of`], with the reader that `open` returns.
+///
+/// # Errors
+/// Fails if `open` does, and on a database error.
+pub fn first_rows_with(
+    range: &KeyRange,
+    rows: u32,
+    options: &ReadOptions,
+    open: impl FnOnce(ReadOptions) -> Result<Reader>,
+) -> Result<Option<KeyRange>> {
     let options = ReadOptions {
         columns: vec![range.column.clone()],
         range: Some(range.clone()),
         only_row_after: Some(rows),
         ..options.clone()
     };
-    let mut reader = Reader::open(url, password, options)?;
+    let mut reader = open(options)?;
     let mut batch = Batch::default();
 
     if reader.0.first_sort_column() != Some(&range.column) {

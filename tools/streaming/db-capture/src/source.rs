@@ -6,9 +6,9 @@ use std::sync::Arc;
 use capture_stream::{Decision, Selection};
 use cli::Context;
 use database::UrlText;
-use database::capture::{ChangeLog, LogOptions, TableSnapshot, Tables, open_log};
+use database::capture::{Catalog, ChangeLog, LogOptions, TableSnapshot, Tables, open_log};
 use database::cursor::{self, CursorOptions, CursorReader};
-use database::{Description, ReadKind, ReadOptions, Url, WaitPolicy, Warning};
+use database::{Description, ReadKind, ReadOptions, Reader, Url, WaitPolicy, Warning};
 use pipeline::{Capture, CaptureMode, Mode, Pipeline};
 use process::StopSignal;
 use streaming_records::{Bookmark, Checkpoint, KeyRange, Relation, SourceColumns};
@@ -190,14 +190,33 @@ impl Source {
         }
     }
 
+    fn catalog(&self) -> Option<&dyn Catalog> {
+        self.log.as_ref()?.catalog()
+    }
+
+    /// Opens a table for a short query. The reader may occupy the log's connection.
+    fn open_briefly(&self, options: ReadOptions) -> database::Result<Reader> {
+        match self.catalog() {
+            Some(catalog) => catalog.open_table(options),
+            None => Reader::open(&self.url, self.password.as_deref(), options),
+        }
+    }
+
     /// Returns these columns of a table, or all.
     pub(crate) fn columns(&self, table: &str, columns: &[String]) -> database::Result<SourceColumns> {
-        Ok(database::Reader::open(&self.url, self.password.as_deref(), self.read_options(table, columns))?
-            .typed_columns())
+        let reader = self.open_briefly(self.read_options(table, columns))?;
+        Ok(reader.typed_columns())
     }
 
     /// Returns the collations of a table's columns.
     pub(crate) fn collations(&self, table: &str) -> database::Result<BTreeMap<String, String>> {
+        if let Some(catalog) = self.catalog() {
+            return match catalog.collations(table) {
+                Err(error) if error.code == Some("no_such_table") => Ok(BTreeMap::new()),
+                result => result,
+            };
+        }
+
         let tables = [table.to_owned()];
         let mut by_table =
             database::collations(&self.url, self.password.as_deref(), &self.wait_policy, &tables)?;
@@ -217,13 +236,8 @@ impl Source {
         range: &KeyRange,
         rows: u32,
     ) -> database::Result<Option<KeyRange>> {
-        database::first_rows_of(
-            range,
-            rows,
-            &self.url,
-            self.password.as_deref(),
-            &self.read_options(table, &[]),
-        )
+        let options = self.read_options(table, &[]);
+        database::first_rows_with(range, rows, &options, |options| self.open_briefly(options))
     }
 
     /// Starts to read rows of a followed table, with all changes that the log has given. Returns `None` if the log can

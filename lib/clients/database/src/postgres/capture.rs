@@ -5,23 +5,24 @@ mod report;
 mod router;
 mod snapshot;
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use streaming_records::{Bookmark, Checkpoint, LogPosition, Relation};
 
 use self::report::Departure;
 use self::router::Router;
-use super::connection::{Connection, quote_identifier, quote_literal};
+use super::connection::{Connection, Lease, quote_identifier, quote_literal};
 use super::log::{Event, SlotReader, lost};
 use super::pgoutput::parse_lsn;
 use super::slot::{Slot, SlotNames};
 use super::{fingerprint, table, timeline};
 use crate::capture::{
-    ChangeLog, Followed, Goal, LogOptions, MAX_BATCH_BYTES, MAX_READ_TIME, Progress, TableSnapshot, Tables,
-    stored_position,
+    Catalog, ChangeLog, Followed, Goal, LogOptions, MAX_BATCH_BYTES, MAX_READ_TIME, Progress, TableSnapshot,
+    Tables, stored_position,
 };
 use crate::url::{Server, TargetSession};
-use crate::{Error, ReadOptions, Result, Warning};
+use crate::{Error, ReadOptions, Reader, Result, Warning};
 
 const MAX_QUERY_MESSAGES: u32 = 200_000;
 /// The pause between two queries of a slot that cannot be streamed.
@@ -114,7 +115,23 @@ impl SlotLog {
     }
 }
 
+impl Catalog for SlotLog {
+    fn open_table(&self, options: ReadOptions) -> Result<Reader> {
+        let reader = table::Reader::begin(Lease::new(&self.log.catalog), options)?;
+        Ok(Reader(Box::new(reader)))
+    }
+
+    fn collations(&self, table: &str) -> Result<BTreeMap<String, String>> {
+        let catalog = &self.log.catalog;
+        catalog.in_transaction(|| super::collations(catalog, table))
+    }
+}
+
 impl ChangeLog for SlotLog {
+    fn catalog(&self) -> Option<&dyn Catalog> {
+        Some(self)
+    }
+
     fn claim(&mut self, stored: Option<&LogPosition>) -> Result<LogPosition> {
         let name = &self.log.names.slot;
         let file = Some(self.identity.clone());

@@ -6,7 +6,9 @@
 
 use std::cell::Cell;
 use std::future::Future;
+use std::ops::Deref;
 use std::pin::pin;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -48,7 +50,7 @@ macro_rules! parameters {
         })*
     };
 }
-parameters!(bool => BOOL, u32 => OID, i32 => INT4, &str => TEXT, String => TEXT, Vec<&str> => TEXT_ARRAY);
+parameters!(bool => BOOL, u32 => OID, i32 => INT4, &str => TEXT, String => TEXT, Vec<&str> => TEXT_ARRAY, Vec<u32> => OID_ARRAY);
 
 pub(crate) struct Connection {
     pub(crate) client: Arc<Client>,
@@ -230,12 +232,19 @@ impl Connection {
         Ok(rows.first().map(|row| row.get(0)))
     }
 
-    /// Loads the domain and array types from `pg_type`.
-    pub(crate) fn load_types(&self) -> Result<TypeCatalog> {
-        let sql = "SELECT oid, typtype::text, typbasetype, typelem, typtypmod FROM pg_catalog.pg_type
-            WHERE typtype = 'd' OR typcategory = 'A' AND typdelim = ','";
+    /// Loads the domain and array types among these, and among those that they are made of. Each table has an array
+    /// type, so loading all of them for each table would be quadratic.
+    pub(crate) fn load_types(&self, oids: impl Iterator<Item = u32>) -> Result<TypeCatalog> {
+        let sql = "WITH RECURSIVE used(oid) AS (
+                SELECT unnest($1)
+                UNION SELECT (SELECT CASE typtype WHEN 'd' THEN typbasetype ELSE typelem END
+                    FROM pg_catalog.pg_type t WHERE t.oid = used.oid) FROM used)
+            SELECT oid, typtype::text, typbasetype, typelem, typtypmod FROM pg_catalog.pg_type
+            WHERE oid = ANY (ARRAY(TABLE used)) AND (typtype = 'd' OR typcategory = 'A' AND typdelim = ',')";
+        let oids: Vec<_> = oids.collect();
+
         let mut types = TypeCatalog::default();
-        for row in self.query_rows(sql, &[])? {
+        for row in self.query_rows(sql, &[&oids])? {
             let oid: u32 = row.get(0);
             let typtype: String = row.get(1);
             let base: u32 = row.get(2);
@@ -248,6 +257,39 @@ impl Connection {
         }
 
         Ok(types)
+    }
+}
+
+/// A connection for one transaction: its own, or one that is lent. A lender gets it back outside any transaction.
+pub(super) struct Lease(Rc<Connection>);
+
+impl Lease {
+    pub(super) fn new(connection: &Rc<Connection>) -> Self {
+        Self(Rc::clone(connection))
+    }
+}
+
+impl From<Connection> for Lease {
+    fn from(connection: Connection) -> Self {
+        Self(Rc::new(connection))
+    }
+}
+
+impl Deref for Lease {
+    type Target = Connection;
+
+    fn deref(&self) -> &Connection {
+        &self.0
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        let is_lent = Rc::strong_count(&self.0) > 1;
+        if is_lent && self.is_in_transaction.get() {
+            // If this fails, the connection is gone, and the lender's next query reports that.
+            _ = self.roll_back();
+        }
     }
 }
 

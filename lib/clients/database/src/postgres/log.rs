@@ -5,6 +5,7 @@
 mod table_decoder;
 
 use std::pin::Pin;
+use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -30,7 +31,7 @@ const MIN_AWAITED_BYTES: u64 = 1 << 20;
 
 pub(super) struct SlotReader {
     /// The connection for all queries but those that read the slot.
-    pub(super) catalog: Connection,
+    pub(super) catalog: Rc<Connection>,
     pub(super) names: SlotNames,
     pub(super) timeline: Option<String>,
     server_started_at: Option<String>,
@@ -107,7 +108,7 @@ impl SlotReader {
             timeline: timeline::current(&catalog)?,
             server_started_at: rows.first().map(|row| row.get(0)),
             encoding: slot::value_encoding(&catalog)?,
-            catalog,
+            catalog: Rc::new(catalog),
             max_query_messages,
             transport: Transport::Undecided,
             warning: None,

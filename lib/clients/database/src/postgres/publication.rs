@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::connection::Connection;
 use super::replica_identity::ReplicaIdentity;
-use super::table::{Column, Table};
+use super::table::{Column, Table, possible_local_names};
 use crate::gap::Gap;
 use crate::{Error, Result};
 
@@ -29,7 +29,7 @@ pub(crate) fn partition_tree(connection: &Connection, table: u32) -> Result<Vec<
             c.relkind <> 'f' AND c.relpersistence = 'p'
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
         LEFT JOIN pg_partition_tree($1::oid::regclass) t ON t.relid = c.oid
-        WHERE c.oid = $1 OR t.relid IS NOT NULL ORDER BY c.oid";
+        WHERE c.oid = ANY ($1 || ARRAY(SELECT relid::oid FROM pg_partition_tree($1::oid::regclass))) ORDER BY c.oid";
 
     let from_row = |row: &tokio_postgres::Row| Partition {
         oid: row.get(0),
@@ -253,9 +253,10 @@ fn published_tables(
     partitions: &[Partition],
 ) -> Result<Vec<PublishedTable>> {
     let names: Vec<_> = partitions.iter().map(|part| &*part.name).collect();
+    let local_names: Vec<_> = names.iter().copied().flat_map(possible_local_names).collect();
     let sql = "SELECT to_jsonb(t)::text FROM pg_catalog.pg_publication_tables t
-        WHERE pubname = $1 AND t.schemaname || '.' || t.tablename = ANY ($2)";
-    let rows = connection.query_rows(sql, &[&publication, &names])?;
+        WHERE pubname = $1 AND t.tablename = ANY ($3::name[]) AND t.schemaname || '.' || t.tablename = ANY ($2)";
+    let rows = connection.query_rows(sql, &[&publication, &names, &local_names])?;
     let from_row =
         |row: &tokio_postgres::Row| PublishedTable(serde_json::from_str(row.get(0)).unwrap_or_default());
     Ok(rows.iter().map(from_row).collect())
@@ -280,7 +281,7 @@ fn query_ancestors(
         "SELECT c.oid, n.nspname || '.' || c.relname, p.puballtables
             OR EXISTS (SELECT FROM pg_catalog.pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid = c.oid) {}
         FROM pg_catalog.pg_publication p, pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
-        WHERE p.pubname = $1 AND (c.oid = $2 OR c.oid IN (SELECT relid FROM pg_partition_ancestors($2::oid::regclass)))",
+        WHERE p.pubname = $1 AND c.oid = ANY ($2 || ARRAY(SELECT relid::oid FROM pg_partition_ancestors($2::oid::regclass)))",
         if has_schemas { schema_condition } else { "" }
     );
     let rows = connection.query_rows(&sql, &[&publication, &table])?;

@@ -32,8 +32,8 @@ impl Relations {
         Ok(Self {
             selection: selection.to_vec(),
             catalog_key: CatalogKey::query(connection, table, &columns)?,
+            types: connection.load_types(columns.iter().map(|column| column.oid))?,
             catalog_columns: columns,
-            types: connection.load_types()?,
             writers: HashMap::new(),
         })
     }
@@ -120,7 +120,7 @@ impl Relations {
             let sql_type = if let Some(column) = self.catalog_columns.iter().find(is_same) {
                 column.sql_type.clone()
             } else {
-                self.types.extend(connection.load_types()?);
+                self.types.extend(connection.load_types(std::iter::once(logged.oid))?);
                 let rows =
                     connection.query_rows("SELECT format_type($1, $2)", &[&logged.oid, &logged.modifier])?;
                 rows.first().map_or_default(|row| row.get(0))

@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 use streaming_records::{Relation, SourceColumns};
 use tokio_postgres::{CopyOutStream, SimpleQueryMessage};
 
-use super::connection::{Connection, SNAPSHOT, quote_identifier, quote_literal};
+use super::connection::{Connection, Lease, SNAPSHOT, quote_identifier, quote_literal};
 use super::transactions;
 use super::value::{self, JsonType};
 use crate::overlap::{self, Selection};
@@ -32,8 +32,7 @@ pub(crate) struct Column {
 }
 
 pub(crate) struct Reader {
-    connection: Connection,
-    /// The server's process for it, and a second connection that watches its locks.
+    /// The server's process for the connection, and a second connection that watches its locks.
     backend_pid: i32,
     watcher: Option<Connection>,
     options: ReadOptions,
@@ -53,6 +52,8 @@ pub(crate) struct Reader {
     field_ranges: Vec<Range<usize>>,
     scratch: Vec<u8>,
     warnings: Vec<Warning>,
+    /// It is dropped after `rows`, whose unread rest would hold up a rollback.
+    connection: Lease,
 }
 
 #[derive(Debug)]
@@ -111,12 +112,17 @@ pub(super) fn list_relations(connection: &Connection) -> Result<Vec<Relation>> {
 impl Reader {
     pub(crate) fn open(server: &Server, password: Option<&str>, options: ReadOptions) -> Result<Self> {
         let connection = Connection::open(server, password, TargetSession::Any, &options.wait_policy)?;
+        Self::begin(connection.into(), options)
+    }
+
+    /// Creates a reader in a new transaction.
+    pub(super) fn begin(connection: Lease, options: ReadOptions) -> Result<Self> {
         connection.begin(SNAPSHOT)?;
         Self::in_transaction(connection, options)
     }
 
     /// Creates a reader on a connection that already has an open transaction. The last batch ends it.
-    pub(crate) fn in_transaction(connection: Connection, mut options: ReadOptions) -> Result<Self> {
+    pub(super) fn in_transaction(connection: Lease, mut options: ReadOptions) -> Result<Self> {
         transactions::mark_as_reader(&connection)?;
         let table = find_table(&connection, &options.table)?;
         lock_unchanged(&connection, &table)?;
@@ -143,7 +149,7 @@ impl Reader {
             options.columns.iter().map(find_column).collect::<Result<_>>()?
         };
 
-        let types = connection.load_types()?;
+        let types = connection.load_types(table_columns.iter().map(|column| column.oid))?;
         let prefixes = json::field_prefixes(output_columns.iter().map(|column| column.name.as_str()));
         let json_types = output_columns.iter().map(|column| types.json_type(column.oid));
         let fields: Vec<_> = prefixes.into_iter().zip(json_types).collect();
@@ -466,11 +472,11 @@ pub(crate) struct Table {
 pub(crate) fn find_table(connection: &Connection, name: &str) -> Result<Table> {
     let sql = "SELECT c.oid, format('%I.%I', n.nspname, c.relname)
         FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
-        WHERE c.relkind IN ('r','p','v','m','f') AND (
+        WHERE c.relname = ANY ($2::name[]) AND c.relkind IN ('r','p','v','m','f') AND (
             c.relname = $1 AND pg_catalog.pg_table_is_visible(c.oid)
             OR n.nspname || '.' || c.relname = $1)
         ORDER BY c.relname = $1 DESC LIMIT 1";
-    if let Some(row) = connection.query_rows(sql, &[&name])?.first() {
+    if let Some(row) = connection.query_rows(sql, &[&name, &possible_local_names(name)])?.first() {
         return Ok(Table { oid: row.get(0), name: row.get(1) });
     }
 
@@ -481,6 +487,12 @@ pub(crate) fn find_table(connection: &Connection, name: &str) -> Result<Table> {
     let available_tables: Vec<String> =
         connection.query_rows(sql, &[])?.iter().map(|row| row.get(0)).collect();
     Err(Error::no_such_table(name, &available_tables))
+}
+
+/// Returns what a name could be without its schema, for the index of `pg_class`. Both parts may contain dots.
+pub(super) fn possible_local_names(name: &str) -> Vec<&str> {
+    let after_dots = name.match_indices('.').map(|(index, _)| &name[index + 1..]);
+    std::iter::once(name).chain(after_dots).collect()
 }
 
 /// Locks a table against migrations until the transaction ends. Fails if one has committed since the
@@ -552,5 +564,16 @@ pub(super) fn unique_key(
 impl std::fmt::Debug for Reader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Reader").field("sql", &self.sql).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_dot_may_end_the_schema() {
+        assert_eq!(possible_local_names("orders"), ["orders"]);
+        assert_eq!(possible_local_names("a.b.c"), ["a.b.c", "b.c", "c"]);
     }
 }

@@ -146,6 +146,6 @@ impl TransactionWatch for Watch {
         let connection = self.connection.open_another()?;
         connection.begin(SNAPSHOT)?;
         self.check_server(&connection)?;
-        Ok(Reader(Box::new(table::Reader::in_transaction(connection, options)?)))
+        Ok(Reader(Box::new(table::Reader::in_transaction(connection.into(), options)?)))
     }
 }

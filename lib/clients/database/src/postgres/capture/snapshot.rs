@@ -62,7 +62,7 @@ impl SlotLog {
         let name = options.table.clone();
         self.router.forget(&name, fingerprint::partitions(&fingerprint).chain([table.oid]));
 
-        let reader = Reader(Box::new(table::Reader::in_transaction(connection, options)?));
+        let reader = Reader(Box::new(table::Reader::in_transaction(connection.into(), options)?));
         let mut snapshot =
             TableSnapshot::new(reader, [&self.router.database, &name, &format_lsn(self.log.lsn)]);
         snapshot.columns.key = plan.key;
