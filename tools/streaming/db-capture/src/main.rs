@@ -160,6 +160,9 @@ use crate::job::Job;
 use crate::request::Request;
 use crate::supervise::Supervisor;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Parser)]
 struct Args {
     #[command(subcommand)]

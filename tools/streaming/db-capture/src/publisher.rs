@@ -148,7 +148,7 @@ impl Publisher {
     pub(crate) fn publish(&mut self, broker: &dyn Broker, cleaned: Cleaned) -> cli::Result<(u64, u64)> {
         let Cleaned { lines, mut rejects } = cleaned;
         let mut published_count = 0;
-        for record in lines.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
+        for record in split_records(&lines) {
             match self.publish_record(broker, record)? {
                 None => published_count += 1,
                 Some(reject) => rejects.push(reject),
@@ -186,6 +186,14 @@ impl Publisher {
         self.sender.lanes.clear();
         Ok(())
     }
+}
+
+/// Returns the lines that are not empty. The last one may lack its newline.
+fn split_records(lines: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut start = 0;
+    let ends = memchr::memchr_iter(b'\n', lines).chain([lines.len()]);
+    let all_lines = ends.map(move |end| &lines[std::mem::replace(&mut start, end + 1)..end]);
+    all_lines.filter(|line| !line.is_empty())
 }
 
 impl Sender {
@@ -268,5 +276,18 @@ impl Sender {
         let position = self.next;
         self.next = position.next();
         position
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_the_lines_that_are_not_empty() {
+        for lines in ["a\n\nb", "\na\nb\n"] {
+            assert_eq!(Vec::from_iter(split_records(lines.as_bytes())), [b"a", b"b"]);
+        }
+        assert_eq!(split_records(b"").count(), 0);
     }
 }

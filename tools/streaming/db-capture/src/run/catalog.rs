@@ -169,12 +169,10 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Returns the number of tables that have a position.
-    pub(super) fn published_count(&self) -> usize {
-        self.tables
-            .values()
-            .filter(|table| !table.state.topic.is_empty() && !table.state.is_left_over)
-            .count()
+    /// Whether one more of the tables may get a position.
+    pub(super) fn has_room_for_topic(&self) -> bool {
+        let has_position = |table: &&Table| !table.state.topic.is_empty() && !table.state.is_left_over;
+        self.tables.len() <= MAX_TABLES || self.tables.values().filter(has_position).count() < MAX_TABLES
     }
 
     /// Reads the database's catalog, and adds, suspends and retires tables by it.

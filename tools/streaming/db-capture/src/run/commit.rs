@@ -87,7 +87,10 @@ impl Run<'_> {
             if let Some(publisher) = publisher
                 && let Some(position) = publisher.position()
             {
-                self.state.positions.insert(publisher.topic().to_owned(), position);
+                match self.state.positions.get_mut(publisher.topic()) {
+                    Some(stored) => *stored = position,
+                    None => _ = self.state.positions.insert(publisher.topic().to_owned(), position),
+                }
             }
         }
 

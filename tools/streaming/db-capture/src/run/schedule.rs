@@ -26,10 +26,11 @@ impl Run<'_> {
 
         let started_at = Instant::now();
         let mut has_worked = false;
+        let mut waiting = Vec::new();
         while !self.stop.is_requested() {
             if let Some(name) = self.copying.clone() {
                 self.continue_snapshot(&name)?;
-            } else if let Some((name, reason)) = self.next_due() {
+            } else if let Some((name, reason)) = self.next_due(&mut waiting) {
                 self.try_snapshot(&name, &reason)?;
             } else {
                 return Ok(has_worked);
@@ -54,12 +55,36 @@ impl Run<'_> {
         self.one_table.as_ref().map_or(stored, |one_table| stored.max(one_table.own_request))
     }
 
-    /// Returns the table that has waited longest for a snapshot, and the reason.
-    fn next_due(&self) -> Option<(String, String)> {
-        let due = self.tables.iter().filter_map(|(name, table)| {
-            Some((table.not_before, name, self.reason_for_snapshot(name, table)?))
-        });
-        due.min().map(|(_, name, reason)| (name.clone(), reason.to_owned()))
+    /// Returns the table that has waited longest for a snapshot, and the reason. `waiting` keeps the other due tables
+    /// between calls, so that not each snapshot costs a pass over all tables.
+    fn next_due(&self, waiting: &mut Vec<String>) -> Option<(String, String)> {
+        self.pop_due(waiting).or_else(|| {
+            *waiting = self.due_tables();
+            self.pop_due(waiting)
+        })
+    }
+
+    /// Takes the last of these tables that is still due.
+    fn pop_due(&self, waiting: &mut Vec<String>) -> Option<(String, String)> {
+        while let Some(name) = waiting.pop() {
+            if let Some(table) = self.tables.get(&name)
+                && let Some(reason) = self.reason_for_snapshot(&name, table)
+            {
+                return Some((name, reason.to_owned()));
+            }
+        }
+        None
+    }
+
+    /// Returns the tables that need a snapshot. The last one has waited longest.
+    fn due_tables(&self) -> Vec<String> {
+        let mut due: Vec<_> = self
+            .tables
+            .iter()
+            .filter(|(name, table)| self.reason_for_snapshot(name, table).is_some())
+            .collect();
+        due.sort_by_key(|(_, table)| table.not_before);
+        due.into_iter().rev().map(|(name, _)| name.clone()).collect()
     }
 
     fn reason_for_snapshot<'t>(&self, name: &str, table: &'t Table) -> Option<&'t str> {

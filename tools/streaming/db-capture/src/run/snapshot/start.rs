@@ -87,7 +87,7 @@ impl Run<'_> {
             return Err(problem.to_error(CONTEXT));
         }
 
-        if self.tables[name].state.topic.is_empty() && self.published_count() >= MAX_TABLES {
+        if self.tables[name].state.topic.is_empty() && !self.has_room_for_topic() {
             let reason = format!("the capture already has {MAX_TABLES} tables");
             return Err(Error::invalid(CONTEXT, reason).hint("exclude it, and give it to another capture"));
         }
