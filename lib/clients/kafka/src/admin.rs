@@ -11,7 +11,7 @@ use std::time::Duration;
 use rdkafka::Offset;
 use rdkafka::TopicPartitionList;
 use rdkafka::admin::{
-    AdminClient, AdminOptions, ConfigSource, NewPartitions, ResourceSpecifier, TopicReplication, TopicResult,
+    AdminClient, AdminOptions, ConfigSource, NewPartitions, ResourceSpecifier, TopicResult,
 };
 use rdkafka::error::KafkaError;
 
@@ -77,14 +77,8 @@ impl Admin {
     /// # Errors
     /// Fails if the topic already exists, the brokers reject it, or the request times out.
     pub fn create_topic(&self, topic: &NewTopic) -> Result<()> {
-        let partition_count = i32::try_from(topic.partitions).unwrap_or(i32::MAX);
-        let replicas = TopicReplication::Fixed(i32::from(topic.replicas));
-        let mut request = rdkafka::admin::NewTopic::new(&topic.name, partition_count, replicas);
-        for (name, value) in &topic.config {
-            request = request.set(name, value);
-        }
-        let results = self.wait(self.client.create_topics([&request], &self.options()), &topic.name)?;
-        self.check_results(results)
+        native::create_topic(self.client.inner().native_client(), topic, self.connection.request_timeout())
+            .map_err(|error| self.explain(error))
     }
 
     /// Deletes topics and all their messages.

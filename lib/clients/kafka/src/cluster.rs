@@ -1,7 +1,7 @@
-//! Read-only queries for topics, offsets and consumer groups.
+//! Queries for topics, offsets and consumer groups.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -13,14 +13,19 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use crate::diagnostics::Diagnostics;
 use crate::login::Registration;
-use crate::{Connection, Error, Isolation, Result, TopicIdentity, TopicPartition};
+use crate::{Connection, Error, Isolation, NewTopic, Result, TopicIdentity, TopicPartition};
 
-/// Read-only client for topic metadata, offsets and consumer groups.
+/// Client for topic metadata, offsets and consumer groups. It changes nothing but missing topics, on request.
 pub struct Cluster {
     _registration: Option<Registration>,
     client: Arc<BaseConsumer<Diagnostics>>,
     connection: Connection,
+    /// The number of brokers in the last metadata response, and the time of that response.
+    last_broker_count: Mutex<Option<(usize, Instant)>>,
 }
+
+/// The time for which a response's number of brokers counts as current.
+const BROKER_COUNT_LIFETIME: Duration = Duration::from_secs(1);
 
 /// The metadata of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +75,20 @@ const LATEST: Offset = Offset::End;
 impl Cluster {
     pub(crate) fn open(connection: &Connection, isolation: Isolation) -> Result<Self> {
         let (client, registration) = create_consumer(connection, None, None, isolation)?;
-        Ok(Self { _registration: registration, client, connection: connection.clone() })
+        Ok(Self {
+            _registration: registration,
+            client,
+            connection: connection.clone(),
+            last_broker_count: Mutex::default(),
+        })
+    }
+
+    /// Fetches the metadata of one topic, or of all.
+    fn metadata(&self, topic: Option<&str>) -> Result<Metadata> {
+        let metadata = fetch_metadata(&self.client, topic, &self.connection)?;
+        let broker_count = (metadata.brokers().len(), Instant::now());
+        *self.last_broker_count.lock().unwrap_or_else(PoisonError::into_inner) = Some(broker_count);
+        Ok(metadata)
     }
 
     /// Lists all topics except Kafka's internal ones, sorted by name.
@@ -78,7 +96,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the request times out.
     pub fn topics(&self) -> Result<Vec<Topic>> {
-        let metadata = fetch_metadata(&self.client, None, &self.connection)?;
+        let metadata = self.metadata(None)?;
         let mut topics: Vec<_> = metadata
             .topics()
             .iter()
@@ -97,12 +115,28 @@ impl Cluster {
         retry_missing_topic(|| self.topic(name))
     }
 
+    /// Creates a topic unless it exists, and waits until a broker lists it. A busy broker does so long after the
+    /// controller has responded.
+    ///
+    /// # Errors
+    /// Fails if the brokers reject the topic, or do not list it within the timeout.
+    pub fn ensure_topic(&self, topic: &NewTopic) -> Result<()> {
+        let timeout = self.connection.request_timeout();
+        match crate::native::create_topic(self.client.client().native_client(), topic, timeout) {
+            Ok(()) | Err(Error::TopicExists(_)) => {}
+            Err(error) => return Err(drain_and_explain(&self.client, error)),
+        }
+
+        let retry = Retry::new(Duration::from_millis(10), Duration::from_millis(200)).timeout(timeout);
+        retry.run_if(|error| matches!(error, Error::NoSuchTopic(_)), || self.topic(&topic.name)).map(drop)
+    }
+
     /// Returns a topic's metadata as the responding broker currently has it.
     ///
     /// # Errors
     /// Fails if the topic does not exist, or the request times out.
     pub fn topic(&self, name: &str) -> Result<Topic> {
-        let metadata = fetch_metadata(&self.client, Some(name), &self.connection)?;
+        let metadata = self.metadata(Some(name))?;
         let Some(topic) = metadata.topics().iter().find(|topic| topic.name() == name) else {
             return Err(Error::NoSuchTopic(name.to_owned()));
         };
@@ -154,7 +188,12 @@ impl Cluster {
     /// # Errors
     /// Fails if the request times out.
     pub fn broker_count(&self) -> Result<usize> {
-        Ok(fetch_metadata(&self.client, None, &self.connection)?.brokers().len())
+        // A request that names no topic lists them all.
+        let last_count = *self.last_broker_count.lock().unwrap_or_else(PoisonError::into_inner);
+        match last_count {
+            Some((count, received_at)) if received_at.elapsed() < BROKER_COUNT_LIFETIME => Ok(count),
+            _ => Ok(self.metadata(None)?.brokers().len()),
+        }
     }
 
     /// Returns the IDs of the running brokers, in ascending order.
@@ -162,7 +201,7 @@ impl Cluster {
     /// # Errors
     /// Fails if the request times out.
     pub fn broker_ids(&self) -> Result<Vec<i32>> {
-        let metadata = fetch_metadata(&self.client, None, &self.connection)?;
+        let metadata = self.metadata(None)?;
         let mut ids: Vec<_> = metadata.brokers().iter().map(rdkafka::metadata::MetadataBroker::id).collect();
         ids.sort_unstable();
         Ok(ids)
@@ -309,6 +348,30 @@ impl Cluster {
         fetch_committed(&consumer, partitions, &self.connection, |error| drain_and_explain(&consumer, error))
     }
 
+    /// Returns all offsets that a group has committed.
+    ///
+    /// # Errors
+    /// Fails if the request times out.
+    pub fn all_committed(&self, group: &str) -> Result<BTreeMap<TopicPartition, CommittedOffset>> {
+        let mut retry = retry_for(self.connection.request_timeout());
+
+        loop {
+            // librdkafka crashes on NOT_COORDINATOR in a client without a group, and it keeps the old coordinator in
+            // its cache. So each attempt gets a client of the group.
+            let (consumer, _registration) =
+                create_consumer(&self.connection, Some(group), None, Isolation::Committed)?;
+            let client = consumer.client().native_client();
+
+            match crate::native::group_offsets(client, group, self.connection.request_timeout()) {
+                Err(Error::NoSuchGroup(_)) => return Ok(BTreeMap::new()),
+                // The timeout shrinks on a stop request.
+                Err(Error::Network(_))
+                    if retry.elapsed() < self.connection.request_timeout() && retry.wait(None).is_ok() => {}
+                result => return result.map_err(|error| drain_and_explain(&consumer, error)),
+            }
+        }
+    }
+
     /// Lists all consumer groups, sorted by name.
     ///
     /// # Errors
@@ -374,11 +437,12 @@ pub(crate) fn create_consumer(
         .set("auto.offset.reset", "error");
 
     for (name, value) in [
-        // The prefetch queue is bounded in bytes; for small messages librdkafka uses several times that much
-        // memory. With a full queue, the next fetch is not delayed by a whole second.
-        ("queued.min.messages", "500000"),
+        // librdkafka needs several times the size of a small message, so the prefetch queue is bounded in messages too.
+        // It exceeds its bounds by one response, and must last for the backoff and the next fetch.
+        ("queued.min.messages", "10000"),
         ("queued.max.messages.kbytes", "16384"),
-        ("fetch.queue.backoff.ms", "5"),
+        ("max.partition.fetch.bytes", "524288"),
+        ("fetch.queue.backoff.ms", "2"),
         ("partition.assignment.strategy", "range"),
         // A newly created topic soon becomes part of the group's assignment.
         ("topic.metadata.refresh.interval.ms", "10000"),
@@ -598,6 +662,30 @@ mod tests {
             Connection::new(&[brokers.bootstrap_servers()]).cluster().unwrap().topic_identity("V").unwrap()
         });
         assert!(first.topic_id.is_none() && first.differs_from(&second) && !first.differs_from(&first));
+    }
+
+    #[test]
+    fn counts_the_brokers_in_the_response_for_a_missing_topic() {
+        let brokers = MockCluster::new(3).unwrap();
+        brokers.create_topic("V", 1, 1).unwrap();
+        brokers.topic_error("V", RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNKNOWN_TOPIC_OR_PART).unwrap();
+        let cluster = Connection::new(&[brokers.bootstrap_servers()]).cluster().unwrap();
+
+        assert_eq!(cluster.topic("V"), Err(Error::NoSuchTopic("V".to_owned())));
+        assert!(matches!(*cluster.last_broker_count.lock().unwrap(), Some((3, _))));
+        assert_eq!(cluster.broker_count(), Ok(3));
+    }
+
+    #[test]
+    fn asks_again_for_all_offsets_while_the_coordinator_moves() {
+        let brokers = MockCluster::new(1).unwrap();
+        let cluster = Connection::new(&[brokers.bootstrap_servers()]).cluster().unwrap();
+        let errors = [
+            RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_COORDINATOR,
+            RDKafkaRespErr::RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED,
+        ];
+        brokers.request_errors(RDKafkaApiKey::OffsetFetch, &errors);
+        assert!(matches!(cluster.all_committed("g"), Err(Error::Auth(_))));
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Direct librdkafka bindings for features that the `rdkafka` crate lacks: header names that are not UTF-8,
-//! the topic of a partition EOF event, producing without copying the topic name for each message, incremental
-//! topic configuration changes, topic IDs, and OAUTHBEARER tokens with extensions.
+//! the topic of a partition EOF event, producing without copying the topic name for each message, some admin
+//! requests, and OAUTHBEARER tokens with extensions.
 
 #![expect(unsafe_code, reason = "librdkafka is C")]
 
+mod admin;
 mod batch;
 
-use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::marker::PhantomData;
 use std::ptr::{self, NonNull};
@@ -15,6 +15,7 @@ use std::time::{Duration, SystemTime};
 use rdkafka::bindings as c;
 use rdkafka::client::NativeClient;
 
+pub(crate) use self::admin::{alter_topic, create_topic, group_offsets, topic_id};
 pub(crate) use self::batch::FetchQueue;
 use crate::{Error, Result, TopicPartition};
 
@@ -189,11 +190,10 @@ impl Queue {
 
     /// Waits for the next event; `None` on timeout. The caller must bind a message to the life of the client.
     pub(crate) fn poll<'a>(&self, timeout: Duration) -> Option<QueueEvent<'a>> {
-        let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
         // SAFETY: this function owns the event, which is freed after its last use. Each accessor matches the
         // event's type.
         unsafe {
-            let event = c::rd_kafka_queue_poll(self.0.ptr(), timeout_ms);
+            let event = c::rd_kafka_queue_poll(self.0.ptr(), to_millis(timeout));
             let event = OwnedEvent(Owned::new(event, c::rd_kafka_event_destroy)?);
             let ptr = event.0.ptr();
 
@@ -231,7 +231,8 @@ impl Queue {
                 }
                 c::RD_KAFKA_EVENT_REBALANCE => {
                     let partition_list = c::rd_kafka_event_topic_partition_list(ptr);
-                    let partitions = read_partitions(partition_list);
+                    let elements = list_elements(partition_list);
+                    let partitions = elements.iter().map(|element| read_partition(element)).collect();
                     if c::rd_kafka_event_error(ptr) == Code::RD_KAFKA_RESP_ERR__ASSIGN_PARTITIONS {
                         QueueEvent::Assign(partitions)
                     } else {
@@ -280,19 +281,16 @@ impl DeliveryReports {
 }
 
 /// # Safety
-/// `list` must be null or a valid librdkafka partition list.
-unsafe fn read_partitions(list: *const c::rd_kafka_topic_partition_list_t) -> Vec<TopicPartition> {
+/// `list` must be null or a librdkafka partition list that is valid for `'a`.
+unsafe fn list_elements<'a>(
+    list: *const c::rd_kafka_topic_partition_list_t,
+) -> &'a [c::rd_kafka_topic_partition_t] {
     // SAFETY: `elems` points to `cnt` elements.
     unsafe {
-        let Some(list) = list.as_ref() else { return Vec::new() };
-        let partition_count = usize::try_from(list.cnt).unwrap_or_default();
-        if partition_count == 0 {
-            Vec::new()
-        } else {
-            std::slice::from_raw_parts(list.elems, partition_count)
-                .iter()
-                .map(|partition| read_partition(partition))
-                .collect()
+        let Some(list) = list.as_ref() else { return &[] };
+        match usize::try_from(list.cnt) {
+            Ok(count @ 1..) => std::slice::from_raw_parts(list.elems, count),
+            _ => &[],
         }
     }
 }
@@ -382,14 +380,18 @@ impl TopicHandle {
     }
 }
 
-/// Starts sending queued messages without lingering and returns the number still in flight.
-pub(crate) fn start_flush(client: &NativeClient) -> usize {
-    // SAFETY: the client is alive. A flush, however short, disables lingering while it runs; the delivery
-    // reports are read afterwards.
+/// Sends queued messages without lingering, for this time at most. Returns the number of messages and events that are
+/// outstanding; a delivered message counts until its report has been read.
+pub(crate) fn flush_for(client: &NativeClient, duration: Duration) -> usize {
+    // SAFETY: the client is alive.
     unsafe {
-        c::rd_kafka_flush(client.ptr(), 1);
+        c::rd_kafka_flush(client.ptr(), to_millis(duration));
         usize::try_from(c::rd_kafka_outq_len(client.ptr())).unwrap_or_default()
     }
+}
+
+fn to_millis(duration: Duration) -> i32 {
+    i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
 
 /// Sets the token for the client's next authentications. `extensions` holds keys and values in turn.
@@ -447,187 +449,6 @@ impl<T> Drop for Owned<T> {
     fn drop(&mut self) {
         // SAFETY: librdkafka created the object, `self` is its only owner, and it is freed once.
         unsafe { (self.free)(self.raw.as_ptr()) }
-    }
-}
-
-/// Sets or (for `None`) removes configuration overrides of a topic.
-pub(crate) fn alter_topic(
-    client: &NativeClient,
-    name: &str,
-    changes: &BTreeMap<String, Option<String>>,
-    timeout: Duration,
-) -> Result<()> {
-    let c_string = |c_string: &str| {
-        CString::new(c_string).map_err(|_| Error::Invalid("a zero byte in a setting".to_owned()))
-    };
-    let out_of_memory = || Error::Other("librdkafka has no memory".to_owned());
-    let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-
-    // SAFETY: every pointer comes from librdkafka in this function and is freed
-    // after its last use; strings are copied by the calls that take them.
-    unsafe {
-        let topic = c::rd_kafka_ConfigResource_new(
-            c::rd_kafka_ResourceType_t::RD_KAFKA_RESOURCE_TOPIC,
-            c_string(name)?.as_ptr(),
-        );
-        let topic = Owned::new(topic, c::rd_kafka_ConfigResource_destroy).ok_or_else(out_of_memory)?;
-        for (setting, value) in changes {
-            let setting_c = c_string(setting)?;
-            let value_c = value.as_deref().map(c_string).transpose()?;
-            let operation = match value {
-                Some(_) => c::rd_kafka_AlterConfigOpType_t::RD_KAFKA_ALTER_CONFIG_OP_TYPE_SET,
-                None => c::rd_kafka_AlterConfigOpType_t::RD_KAFKA_ALTER_CONFIG_OP_TYPE_DELETE,
-            };
-            let value = value_c.as_ref().map_or(ptr::null::<c_char>(), |value| value.as_ptr());
-            let error = c::rd_kafka_ConfigResource_add_incremental_config(
-                topic.ptr(),
-                setting_c.as_ptr(),
-                operation,
-                value,
-            );
-
-            if let Some(error) = Owned::new(error, c::rd_kafka_error_destroy) {
-                return Err(Error::Invalid(format!(
-                    "{setting}: {}",
-                    string_from_c(c::rd_kafka_error_string(error.ptr()))
-                )));
-            }
-        }
-
-        let options = c::rd_kafka_AdminOptions_new(
-            client.ptr(),
-            c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_INCREMENTALALTERCONFIGS,
-        );
-        let options = Owned::new(options, c::rd_kafka_AdminOptions_destroy).ok_or_else(out_of_memory)?;
-        let mut error_buffer = [0; 256];
-        c::rd_kafka_AdminOptions_set_request_timeout(
-            options.ptr(),
-            timeout_ms,
-            error_buffer.as_mut_ptr(),
-            error_buffer.len(),
-        );
-
-        let queue = Owned::new(c::rd_kafka_queue_new(client.ptr()), c::rd_kafka_queue_destroy)
-            .ok_or_else(out_of_memory)?;
-        let mut topics = [topic.ptr()];
-        c::rd_kafka_IncrementalAlterConfigs(
-            client.ptr(),
-            topics.as_mut_ptr(),
-            topics.len(),
-            options.ptr(),
-            queue.ptr(),
-        );
-
-        let event = c::rd_kafka_queue_poll(queue.ptr(), timeout_ms.saturating_add(1000));
-        let event = Owned::new(event, c::rd_kafka_event_destroy).ok_or(Error::Timeout)?;
-        let code = c::rd_kafka_event_error(event.ptr());
-        if code != NO_ERROR {
-            return Err(error_with_message(code, c::rd_kafka_event_error_string(event.ptr()), name));
-        }
-
-        let alter_result = c::rd_kafka_event_IncrementalAlterConfigs_result(event.ptr());
-        let mut resource_count = 0;
-        let resources =
-            c::rd_kafka_IncrementalAlterConfigs_result_resources(alter_result, &raw mut resource_count);
-        for n in 0..resource_count {
-            let resource = *resources.add(n);
-            let code = c::rd_kafka_ConfigResource_error(resource);
-            if code != NO_ERROR {
-                return Err(error_with_message(
-                    code,
-                    c::rd_kafka_ConfigResource_error_string(resource),
-                    name,
-                ));
-            }
-        }
-
-        Ok(())
-    }
-}
-
-/// Requests a topic's ID (KIP-516), in hexadecimal; `None` from brokers older than 2.8. The request goes to
-/// `broker`, or else to the controller, which some servers do not name.
-pub(crate) fn topic_id(
-    client: &NativeClient,
-    name: &str,
-    broker: Option<i32>,
-    timeout: Duration,
-) -> Result<Option<String>> {
-    let c_name = CString::new(name).map_err(|_| Error::Invalid("a zero byte in a name".to_owned()))?;
-    let out_of_memory = || Error::Other("librdkafka has no memory".to_owned());
-    let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
-
-    // SAFETY: every pointer comes from librdkafka in this function and is freed after its last use;
-    // the description and its ID belong to the event.
-    unsafe {
-        let mut names = [c_name.as_ptr()];
-        let topics = c::rd_kafka_TopicCollection_of_topic_names(names.as_mut_ptr(), names.len());
-        let topics = Owned::new(topics, c::rd_kafka_TopicCollection_destroy).ok_or_else(out_of_memory)?;
-        let operation = c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_DESCRIBETOPICS;
-        let options = c::rd_kafka_AdminOptions_new(client.ptr(), operation);
-        let options = Owned::new(options, c::rd_kafka_AdminOptions_destroy).ok_or_else(out_of_memory)?;
-        let mut error_buffer = [0; 256];
-        c::rd_kafka_AdminOptions_set_request_timeout(
-            options.ptr(),
-            timeout_ms,
-            error_buffer.as_mut_ptr(),
-            error_buffer.len(),
-        );
-
-        if let Some(broker) = broker {
-            c::rd_kafka_AdminOptions_set_broker(
-                options.ptr(),
-                broker,
-                error_buffer.as_mut_ptr(),
-                error_buffer.len(),
-            );
-        }
-
-        let queue = Owned::new(c::rd_kafka_queue_new(client.ptr()), c::rd_kafka_queue_destroy)
-            .ok_or_else(out_of_memory)?;
-        c::rd_kafka_DescribeTopics(client.ptr(), topics.ptr(), options.ptr(), queue.ptr());
-
-        let event = c::rd_kafka_queue_poll(queue.ptr(), timeout_ms.saturating_add(1000));
-        let event = Owned::new(event, c::rd_kafka_event_destroy).ok_or(Error::Timeout)?;
-        let code = c::rd_kafka_event_error(event.ptr());
-        if code != NO_ERROR {
-            return Err(error_with_message(code, c::rd_kafka_event_error_string(event.ptr()), name));
-        }
-
-        let describe_result = c::rd_kafka_event_DescribeTopics_result(event.ptr());
-        let mut topic_count = 0;
-        let descriptions = c::rd_kafka_DescribeTopics_result_topics(describe_result, &raw mut topic_count);
-        if topic_count == 0 {
-            return Err(Error::NoSuchTopic(name.to_owned()));
-        }
-
-        let error = c::rd_kafka_TopicDescription_error(*descriptions);
-        if !error.is_null() && c::rd_kafka_error_code(error) != NO_ERROR {
-            return Err(error_with_message(
-                c::rd_kafka_error_code(error),
-                c::rd_kafka_error_string(error),
-                name,
-            ));
-        }
-
-        let topic_uuid = c::rd_kafka_TopicDescription_topic_id(*descriptions);
-        let high_bits = c::rd_kafka_Uuid_most_significant_bits(topic_uuid);
-        let low_bits = c::rd_kafka_Uuid_least_significant_bits(topic_uuid);
-        Ok(((high_bits, low_bits) != (0, 0)).then(|| format!("{high_bits:016x}{low_bits:016x}")))
-    }
-}
-
-/// Converts an error code, using the broker's message `text` if it is more specific.
-///
-/// # Safety
-/// `text` must be null or a C string.
-unsafe fn error_with_message(code: c::rd_kafka_resp_err_t, text: *const c_char, name: &str) -> Error {
-    // SAFETY: guaranteed by the caller.
-    let broker_message = unsafe { string_from_c(text) };
-    match Error::from_code(code.into(), name) {
-        Error::Invalid(_) if !broker_message.is_empty() => Error::Invalid(broker_message),
-        Error::Other(_) if !broker_message.is_empty() => Error::Other(broker_message),
-        error => error,
     }
 }
 

@@ -15,7 +15,7 @@ use crate::cluster::{retry_missing_topic, with_retries};
 use crate::consumer::{commit_list, partition_list};
 use crate::diagnostics::Diagnostics;
 use crate::login::Registration;
-use crate::native::{DeliveryReports, Queue, QueueEvent, TopicHandle, start_flush};
+use crate::native::{DeliveryReports, Queue, QueueEvent, TopicHandle, flush_for};
 use crate::{CommittedOffset, Connection, Error, GroupMetadata, Partitioner, Result, TopicPartition};
 
 /// Idempotent Kafka producer: each message is written once, in order within its partition, to all in-sync
@@ -295,8 +295,16 @@ impl Producer {
     /// # Errors
     /// Fails if a message was not delivered.
     pub fn check_deliveries(&self) -> Result<()> {
-        while self.poll_event(Duration::ZERO)?.is_some() {}
-        Ok(())
+        self.drain_events().map(drop)
+    }
+
+    /// Processes the pending events, and returns whether there were delivery reports.
+    fn drain_events(&self) -> Result<bool> {
+        let mut has_reports = false;
+        while let Some(is_report) = self.poll_event(Duration::ZERO)? {
+            has_reports |= is_report;
+        }
+        Ok(has_reports)
     }
 
     /// Returns the offsets that the brokers have acknowledged so far.
@@ -309,9 +317,10 @@ impl Producer {
     /// # Errors
     /// Fails if a message was not delivered, or no delivery completes within the timeout.
     pub fn flush(&self) -> Result<()> {
-        let mut last_progress_at = Instant::now();
-        while start_flush(self.client.client().native_client()) > 0 {
-            if self.poll(Duration::from_millis(50))? {
+        let started_at = Instant::now();
+        let mut last_progress_at = started_at;
+        while self.continue_flush(started_at) {
+            if self.drain_events()? {
                 last_progress_at = Instant::now();
             }
             if last_progress_at.elapsed() > self.connection.request_timeout() {
@@ -319,6 +328,11 @@ impl Producer {
             }
         }
         self.check_deliveries()
+    }
+
+    /// Flushes for one step, and returns whether messages are outstanding.
+    fn continue_flush(&self, started_at: Instant) -> bool {
+        flush_for(self.client.client().native_client(), flush_step(started_at.elapsed())) > 0
     }
 
     /// Processes one librdkafka event and returns whether it held delivery reports.
@@ -579,9 +593,9 @@ impl Producer {
         self.drain_in_flight(self.connection.request_timeout() / 2);
 
         // The abort blocks until the delivery reports are read.
-        let discard_reports = || while self.queue.poll(Duration::ZERO).is_some() {};
-        let abort_result = self.call_in_thread(BaseProducer::abort_transaction, started_at, discard_reports);
-        discard_reports();
+        let abort_result =
+            self.call_in_thread(BaseProducer::abort_transaction, started_at, || self.discard_events());
+        self.discard_events();
         self.delivery_error.borrow_mut().take();
         self.delivered_offsets.replace(self.delivered_before_txn.take());
 
@@ -629,9 +643,13 @@ impl Producer {
     /// gap.
     fn drain_in_flight(&self, timeout: Duration) {
         let started_at = Instant::now();
-        while start_flush(self.client.client().native_client()) > 0 && started_at.elapsed() < timeout {
-            self.queue.poll(Duration::from_millis(50));
+        while self.continue_flush(started_at) && started_at.elapsed() < timeout {
+            self.discard_events();
         }
+    }
+
+    fn discard_events(&self) {
+        while self.queue.poll(Duration::ZERO).is_some() {}
     }
 
     fn convert_txn_result(&self, result: std::result::Result<(), KafkaError>) -> Result<()> {
@@ -644,6 +662,12 @@ impl Producer {
             self.explain(Error::from_rdkafka(&error, ""))
         })
     }
+}
+
+/// Returns the length of a flush's next step. Each step wakes all broker threads, which then scan all partitions. The
+/// reports are read only between steps, so the last one ends late by a quarter of the time so far at most.
+fn flush_step(elapsed: Duration) -> Duration {
+    (elapsed / 4).clamp(Duration::from_millis(1), Duration::from_millis(20))
 }
 
 fn transaction_timeout(connection: &Connection) -> Duration {

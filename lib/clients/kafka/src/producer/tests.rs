@@ -24,6 +24,22 @@ fn reports_a_failed_delivery_without_a_further_send() {
 }
 
 #[test]
+fn a_flush_ends_the_lingering_and_reads_the_reports_of_all_partitions() {
+    let brokers = MockCluster::new(1).unwrap();
+    brokers.create_topic("V", 100, 1).unwrap();
+    let connection = Connection::new(&[brokers.bootstrap_servers()]).set("linger.ms", "200000").unwrap();
+    let producer = Producer::open(&connection, Partitioner::Consistent, None, 1000).unwrap();
+    for partition in 0..100 {
+        let message =
+            OutgoingMessage { topic: "V", partition: Some(partition), ..OutgoingMessage::default() };
+        producer.send(&message).unwrap();
+    }
+
+    producer.flush().unwrap();
+    assert_eq!(producer.delivered().ranges().count(), 100);
+}
+
+#[test]
 fn finds_a_takeover_behind_an_unknown_error() {
     use RDKafkaRespErr::{RD_KAFKA_RESP_ERR_PRODUCER_FENCED, RD_KAFKA_RESP_ERR_UNKNOWN};
 
