@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use kafka::{
-    Admin, Cluster, Connection, Consumer, Event, Isolation, NewTopic, OutgoingMessage, Partitioner, Producer,
+    Cluster, Connection, Consumer, Event, Isolation, NewTopic, OutgoingMessage, Partitioner, Producer,
     TopicPartition,
 };
 use serde::de::DeserializeOwned;
@@ -193,28 +193,18 @@ pub(crate) struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     /// Opens a producer, and creates the ledger topic if it is missing.
-    pub(crate) fn open(
-        connection: &Connection,
-        cluster: &Cluster,
-        admin: &Admin,
-        pipeline: &'a str,
-    ) -> cli::Result<Self> {
+    pub(crate) fn open(connection: &Connection, cluster: &Cluster, pipeline: &'a str) -> cli::Result<Self> {
         let context = format!("writing {LEDGER_TOPIC}");
         if let Err(kafka::Error::NoSuchTopic(_)) = cluster.topic(LEDGER_TOPIC) {
             let broker_count = cluster.broker_count().context(&context)?;
             let config = [("cleanup.policy", "compact"), ("min.insync.replicas", "1")];
-            let create_result = admin.create_topic(&NewTopic {
+            let topic = NewTopic {
                 name: LEDGER_TOPIC.to_owned(),
                 partitions: 1,
                 replicas: kafka::default_replicas(broker_count),
                 config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
-            });
-
-            match create_result {
-                // Another run has just created the topic.
-                Err(kafka::Error::TopicExists(_)) => {}
-                other => other.context(&context)?,
-            }
+            };
+            cluster.ensure_topic(&topic).context(&context)?;
         }
 
         let producer = Producer::open(connection, Partitioner::Murmur2, None, 1 << 20).context(context)?;

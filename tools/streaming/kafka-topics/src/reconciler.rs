@@ -74,7 +74,7 @@ impl Reconciler {
     }
 
     fn open_writer(&self) -> cli::Result<Writer<'_>> {
-        Writer::open(&self.connection, &self.cluster, &self.admin, &self.pipeline.name)
+        Writer::open(&self.connection, &self.cluster, &self.pipeline.name)
     }
 
     /// Reads the topics that are desired or claimed, and drops the claims on those that were recreated.
