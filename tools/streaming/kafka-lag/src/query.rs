@@ -38,6 +38,8 @@ pub(crate) struct Measurement {
     pub(crate) newest_ages: BTreeMap<String, Option<u64>>,
 }
 
+/// The partitions of each topic, sorted.
+type PartitionsByTopic = BTreeMap<String, Vec<TopicPartition>>;
 type Reports = BTreeMap<TopicPartition, StepReport>;
 
 impl Measurement {
@@ -82,13 +84,7 @@ impl LagQuery {
 
     fn fetch_once(&self, connection: &Connection) -> Result<Measurement> {
         let cluster = connection.cluster()?;
-        let mut partitions = Vec::new();
-        if self.topics.is_empty() {
-            partitions.extend(cluster.topics()?.iter().flat_map(kafka::Topic::topic_partitions));
-        }
-        for name in &self.topics {
-            partitions.extend(cluster.wait_for_topic(name)?.topic_partitions());
-        }
+        let partitions = self.fetch_partitions(&cluster)?;
 
         let groups = match self.groups.as_slice() {
             [] if self.is_for_all_groups => {
@@ -132,14 +128,23 @@ impl LagQuery {
             reports.insert(group.clone(), group_reports);
         }
 
-        partitions.retain(|TopicPartition { topic, .. }| {
-            self.fresh_topics.contains(topic) && !measurement.newest_ages.contains_key(topic)
-        });
-
         // No required group reads these topics, so they are measured without a group, for their newest messages alone.
-        let unread = measure(connection, &cluster, "", &partitions, &BTreeMap::new(), true)?;
+        let unread_topics =
+            self.fresh_topics.iter().filter(|topic| !measurement.newest_ages.contains_key(*topic));
+        let unread_partitions = partitions_of(unread_topics, &partitions);
+        let unread = measure(connection, &cluster, "", &unread_partitions, &BTreeMap::new(), true)?;
         measurement.newest_ages.extend(Measurement::from(unread).newest_ages);
         Ok(Measurement { reports, ..measurement })
+    }
+
+    /// Returns the partitions of the named topics, or else of all.
+    fn fetch_partitions(&self, cluster: &Cluster) -> Result<PartitionsByTopic> {
+        let topics = if self.topics.is_empty() {
+            cluster.topics()?
+        } else {
+            self.topics.iter().map(|name| cluster.wait_for_topic(name)).collect::<Result<_>>()?
+        };
+        Ok(topics.iter().map(|topic| (topic.name.clone(), topic.topic_partitions())).collect())
     }
 
     fn fetch_group(
@@ -147,9 +152,13 @@ impl LagQuery {
         connection: &Connection,
         cluster: &Cluster,
         group: &str,
-        partitions: &[TopicPartition],
+        partitions: &PartitionsByTopic,
     ) -> Result<(Vec<Lag>, Reports)> {
-        let committed_offsets = cluster.committed(group, partitions)?;
+        let mut committed_offsets = cluster.all_committed(group)?;
+        committed_offsets.retain(|partition, _| {
+            partitions.get(&partition.topic).is_some_and(|known| known.binary_search(partition).is_ok())
+        });
+
         let reports = committed_offsets
             .iter()
             .map(|(partition, committed)| (partition.clone(), StepReport::from_metadata(&committed.metadata)))
@@ -172,15 +181,18 @@ impl LagQuery {
             consumed_topics.extend(&self.topics);
         }
 
-        let partitions: Vec<_> = partitions
-            .iter()
-            .filter(|partition| consumed_topics.contains(&partition.topic))
-            .cloned()
-            .collect();
+        let partitions = partitions_of(consumed_topics.into_iter(), partitions);
         let records =
             measure(connection, cluster, group, &partitions, &committed_offsets, self.include_newest_age)?;
         Ok((records, reports))
     }
+}
+
+fn partitions_of<'a>(
+    topics: impl Iterator<Item = &'a String>,
+    partitions: &PartitionsByTopic,
+) -> Vec<TopicPartition> {
+    topics.filter_map(|topic| partitions.get(topic)).flatten().cloned().collect()
 }
 
 fn measure(
