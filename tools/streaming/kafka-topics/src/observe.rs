@@ -25,8 +25,9 @@ pub(crate) fn describe_topics<'a>(
 }
 
 fn describe_topic(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result<TopicState> {
-    let topic = cluster.topic(name)?;
+    // The ID comes first. Once librdkafka has been asked for a missing topic's metadata, it keeps asking for it.
     let mut state = TopicState { id: admin.topic_id(name)?, ..TopicState::default() };
+    let topic = cluster.topic(name)?;
     state.spec.partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
 
     let min_replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
