@@ -55,15 +55,13 @@ pub(super) enum Event {
     Keepalive(u64),
 }
 
-/// What the caller tells the thread of the socket, and through it the server.
+/// What the thread of the socket tells the server.
 #[derive(Default)]
 struct Feedback {
     confirmed_lsn: AtomicU64,
     /// That LSN until the server has been told to discard the log before it, and then 0.
     unsent_lsn: AtomicU64,
     is_due: Notify,
-    /// Signals that the caller waits for a chunk.
-    is_awaited: Notify,
 }
 
 /// A running `START_REPLICATION`.
@@ -276,7 +274,7 @@ impl Session {
         shutdown: impl Future<Output = ()>,
     ) -> io::Result<()> {
         let (mut input, mut output) = tokio::io::split(self.socket);
-        let receive = forward_chunks(&mut input, chunks, &feedback.is_awaited);
+        let receive = forward_chunks(&mut input, chunks);
 
         let report = async {
             loop {
@@ -309,7 +307,6 @@ impl Session {
 async fn forward_chunks(
     input: &mut (impl AsyncRead + Unpin),
     chunks: &mpsc::Sender<io::Result<BytesMut>>,
-    is_awaited: &Notify,
 ) -> io::Result<()> {
     let mut chunk = BytesMut::new();
 
@@ -323,7 +320,8 @@ async fn forward_chunks(
         result?;
 
         if !is_backlog {
-            _ = timeout(GATHER_PAUSE, is_awaited.notified()).await;
+            // A timer would not do: the runtime wakes up for each packet, even if no task reads the socket.
+            std::thread::park_timeout(GATHER_PAUSE);
         }
     }
 
@@ -479,7 +477,7 @@ impl Replication {
                 None if max_wait.is_zero() && self.is_silent() => return Ok(None),
                 None => {
                     if !max_wait.is_zero() && self.chunks.is_empty() {
-                        self.feedback.is_awaited.notify_one();
+                        self.end_pause();
                     }
 
                     let received = catalog.wait(async { timeout(max_wait, self.chunks.recv()).await })?;
@@ -489,6 +487,13 @@ impl Replication {
                         .extend_from_slice(&chunk.ok_or_else(unexpected_message)?.map_err(network_error)?);
                 }
             }
+        }
+    }
+
+    /// Ends the [`GATHER_PAUSE`] of the socket's thread.
+    fn end_pause(&self) {
+        if let Some(handle) = &self.thread {
+            handle.thread().unpark();
         }
     }
 
@@ -573,7 +578,7 @@ mod tests {
         let (sender, mut chunks) = mpsc::channel(4);
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
 
-        let error = runtime.block_on(forward_chunks(&mut input, &sender, &Notify::new())).unwrap_err();
+        let error = runtime.block_on(forward_chunks(&mut input, &sender)).unwrap_err();
         assert_eq!(error.to_string(), "the server has closed the connection");
         assert_eq!(chunks.try_recv().unwrap().unwrap(), "abcd");
         assert!(chunks.is_empty());
