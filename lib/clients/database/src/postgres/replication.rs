@@ -310,8 +310,13 @@ async fn forward_chunks(
 ) -> io::Result<()> {
     let mut chunk = BytesMut::new();
 
-    // The room in the queue comes first, so that no pause follows a chunk that has waited while more arrived.
-    while let Ok(room) = chunks.reserve().await {
+    while !chunks.is_closed() {
+        // The room in the queue comes first, so that no pause follows a chunk that has waited while more arrived.
+        let Ok(room) = chunks.try_reserve() else {
+            pause().await;
+            continue;
+        };
+
         let result = read_arrived(input, &mut chunk).await;
         let is_backlog = chunk.len() >= MIN_BACKLOG_BYTES;
 
@@ -320,12 +325,18 @@ async fn forward_chunks(
         result?;
 
         if !is_backlog {
-            // A timer would not do: the runtime wakes up for each packet, even if no task reads the socket.
-            std::thread::park_timeout(GATHER_PAUSE);
+            pause().await;
         }
     }
 
     Ok(())
+}
+
+/// Blocks the thread, and then lets its other tasks run. A runtime that waits wakes up for each packet, even if no
+/// task reads the socket.
+async fn pause() {
+    std::thread::park_timeout(GATHER_PAUSE);
+    tokio::task::yield_now().await;
 }
 
 /// Waits for bytes, and then appends all that have arrived and fit. With TLS, one read may give only one message.
