@@ -191,12 +191,7 @@ impl<'a> Stream<'a> {
         let replicas = self.capture.replicas.or(brokers.try_into().ok()).unwrap_or(1);
         let topic = NewTopic { name: name.to_owned(), partitions: 1, replicas, config };
 
-        match self.connection.admin().and_then(|admin| admin.create_topic(&topic)) {
-            Ok(()) | Err(kafka::Error::TopicExists(_)) => {
-                self.cluster.wait_for_topic(name).map(drop).context(context)
-            }
-            result => result.context(context),
-        }
+        self.cluster.ensure_topic(&topic).context(context)
     }
 
     /// Stores the error that ends a step, for the health check. If that fails too, the missing heartbeat tells.
