@@ -68,6 +68,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "log-formats",
             "tabular",
             "db-extract",
+            "db-capture",
             "img-push",
         ],
     ),
