@@ -50,6 +50,8 @@ mod url;
 mod url_text;
 mod wait;
 
+#[cfg(not(minimal_build))]
+#[doc(hidden)]
 pub use analytical::clickhouse_nested_to_json;
 pub use description::{Description, ReadKind};
 pub use error::{Error, Result};
@@ -69,7 +71,5 @@ pub use url::{
     ChannelBinding, Environment, Host, Keepalive, ParsedUrl, Server, TargetSession, Tls, TlsFiles, TlsMode,
     Url,
 };
-#[cfg(not(minimal_build))]
-#[doc(hidden)]
 pub use url_text::UrlText;
 pub use wait::WaitPolicy;

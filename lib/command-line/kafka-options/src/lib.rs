@@ -8,7 +8,6 @@
 pub mod progress;
 #[cfg(not(minimal_build))]
 pub mod rejects;
-#[cfg(not(minimal_build))]
 pub mod schemas;
 
 use std::path::Path;
