@@ -85,10 +85,10 @@ for kind in postgres mysql sqlite; do
   assert_check items 'clients users' 0 "'[ciu]*'" "clients: ${MASK/age/absent}"
   assert_check '' users 0 "'*', '![bil]*'" "users: {}, $SCHEMA.users: $MASK"
   for rules in "${MASK/age/absent}" "${MASK/iban: 0/account: 0}" "${MASK/iban: 0/after.id: 0}" '{clean: [{drop: [Phone]}]}' \
-    '{clean: [{drop: [/phnoe]}]}' '{clean: [{drop: [phone_no]}]}' '{clean: [{discard: {kind: [test]}}]}'; do
+    '{clean: [{drop: [/phnoe]}]}' '{clean: [{drop: [phone_no]}]}' '{clean: [{drop: [tel]}]}' '{clean: [{discard: {kind: [test]}}]}'; do
     assert_check '' users 0 users "users: $rules"
   done
-  assert_check users '' 2 users 'users: {clean: [{drop: [fax]}, {trim: [note]}, {rename: {iban: k}}, {drop: [k]}]}'
+  assert_check users '' 2 users 'users: {clean: [{drop: [/fax]}, {trim: [note]}, {rename: {iban: k}}, {drop: [k]}]}'
   proved "$kind: the check lists each column, and fails for rules that would miss theirs"
 
   RULES="$SCHEMA.users: {clean: [{range: {age: '0..150'}}, {drop: [phone, iban]}]}"

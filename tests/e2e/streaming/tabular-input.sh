@@ -9,7 +9,7 @@ PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 
 # Prints the rows of a file unchanged.
-rows() { record-clean --rule 'discard: {id: [-1]}' "$@"; }
+rows() { record-clean --rule 'discard: {/id: [-1]}' "$@"; }
 assert_rows() { cmp -s "$OUT" "$1" || fail "$2 gives other rows: $(diff "$1" "$OUT" | head -4)"; }
 sql() { "$DUCKDB" -c 'import duckdb, sys; print(*(" ".join(map(str, row)) for row in duckdb.sql(sys.argv[1]).fetchall()), sep=", ")' "$1"; }
 

@@ -20,7 +20,7 @@ use crate::key_and_headers::MessagePart;
 use crate::key_guard::KeyGuard;
 use crate::key_layout::KeyLayout;
 use crate::known_columns::KnownColumns;
-use crate::mask_guard::{ColumnEvidence, MaskGuard};
+use crate::mask_guard::{ColumnEvidence, MaskGuard, RowKind};
 use crate::message_parts::{MessageParts, split_at_row};
 use crate::row::Row;
 use crate::step::{Step, Verdict};
@@ -56,6 +56,8 @@ pub struct Cleaner {
     key_schema: SchemaRewriter,
     /// True if the last record was a plain row. A tombstone is then treated as a plain row too.
     is_plain_stream: bool,
+    /// What the records are if they are no changes.
+    plain_row_kind: RowKind,
     key_layout: KeyLayout,
     /// `None` if the records are not sent on, so that their keys need not identify rows.
     pub(crate) key_guard: Option<KeyGuard>,
@@ -112,15 +114,12 @@ impl Cleaner {
         };
         let origin_paths: Vec<_> = (0..steps.len()).map(origins_of).collect();
         for (index, origin_paths) in origin_paths.into_iter().enumerate() {
-            let Some((step, later_steps)) = steps[index..].split_first_mut() else { break };
+            let (earlier_steps, rest) = steps.split_at_mut(index);
+            let Some((step, later_steps)) = rest.split_first_mut() else { break };
             step.is_sensitive = step.paths.iter().any(|path| hidden_fields.contains(path))
                 || hidden_fields.has_masks && matches!(step.rule, Rule::Jq(_))
                 || later_steps.iter().any(|later| is_not_kept(step, later));
-            if let ([path], true) = (&step.paths[..], hides_fields(step)) {
-                let mut guard = MaskGuard::new(path.clone(), hidden_fields.paths(), origin_paths);
-                guard.is_lenient = matches!(step.rule, Rule::Drop(_));
-                step.guard = Some(guard);
-            }
+            step.guard = new_guard(step, earlier_steps, &hidden_fields, origin_paths);
         }
 
         let mut key_layout = KeyLayout::default();
@@ -148,6 +147,7 @@ impl Cleaner {
             hidden_fields,
             known_columns: KnownColumns::default(),
             is_plain_stream: false,
+            plain_row_kind: RowKind::Document,
             has_used_envelope: false,
             warnings: Vec::new(),
             taken_warnings: 0,
@@ -298,7 +298,7 @@ impl Cleaner {
         self.dedupe_states().any(|state| state.has_overflowed)
     }
 
-    /// Returns the rule name and guard of each `mask`, `hash` and `drop`.
+    /// Returns the rule name and guard of each `mask`, `hash`, `drop`, `discard` and `purge`.
     pub(crate) fn guards(&self) -> impl Iterator<Item = (&'static str, &MaskGuard)> {
         self.steps.iter().filter_map(|step| Some((step.rule.name(), step.guard.as_ref()?)))
     }
@@ -313,6 +313,11 @@ impl Cleaner {
             guard.set_source_columns(columns);
         }
         self.key_layout.declared_key = columns.key.iter().map(|name| vec![name.clone()]).collect();
+    }
+
+    /// Declares that each plain row has all columns of its table or file, so that a column that one lacks is not optional.
+    pub fn expect_table_rows(&mut self) {
+        self.plain_row_kind = RowKind::Table;
     }
 
     /// Names the columns that identify a row, and of which the keys of messages consist.
@@ -339,10 +344,10 @@ impl Cleaner {
         self.steps.iter().any(Step::changes_values)
     }
 
-    /// Returns the first `mask`, `hash` or `drop` whose field all rows so far have lacked, unless it seems just
-    /// optional.
+    /// Returns the first of [`Self::guards`] whose field all rows so far have lacked, unless it seems just optional.
     pub(crate) fn unmatched_mask(&self) -> Option<(&'static str, &MaskGuard)> {
-        self.guards().find(|(_, guard)| guard.is_likely_wrong(!self.is_plain_stream))
+        let rows = if self.is_plain_stream { self.plain_row_kind } else { RowKind::Change };
+        self.guards().find(|(_, guard)| guard.is_likely_wrong(rows))
     }
 
     pub(crate) fn require_masks_matched(&self, context: &str) -> fault::Result<()> {
@@ -575,6 +580,36 @@ fn apply_to_record(
         change.json_nulls = json_nulls;
     }
     Ok(verdict)
+}
+
+/// Returns the guard of a step that is to hide a field, or the rows that have some value in it.
+fn new_guard(
+    step: &Step,
+    earlier_steps: &[Step],
+    hidden_fields: &HiddenFields,
+    origins: Vec<FieldPath>,
+) -> Option<MaskGuard> {
+    let [path] = &step.paths[..] else { return None };
+    let origins = match step.rule {
+        Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_) => origins,
+        Rule::Discard(_) | Rule::Purge(_) => vec![path.clone()],
+        _ => return None,
+    };
+
+    let mut guard = MaskGuard::new(path.clone(), hidden_fields.paths(), origins);
+    guard.is_lenient = !matches!(step.rule, Rule::Mask(_) | Rule::Hash(_));
+    guard.is_derived = earlier_steps.iter().any(|earlier| sets_field(&earlier.rule, path));
+    Some(guard)
+}
+
+fn sets_field(rule: &Rule, path: &FieldPath) -> bool {
+    match rule {
+        Rule::Rename(names) => names.values().any(|new| path.is_within(new)),
+        Rule::Copy(names) => names.keys().any(|new| path.is_within(new)),
+        Rule::Format(templates) => templates.keys().any(|new| path.is_within(new)),
+        Rule::Default(values) => values.keys().any(|new| path.is_within(new)),
+        _ => false,
+    }
 }
 
 fn hides_fields(step: &Step) -> bool {

@@ -82,13 +82,11 @@ impl<'a> ColumnTrace<'a> {
                 format!("`{}` names {name}, which is none of the columns that are read", rule.name());
             let hint = format!("{question}correct or remove that name");
 
-            let may_expose = match rule {
-                Rule::Drop(_) => meant.is_some(),
-                Rule::Mask(_) | Rule::Hash(_) | Rule::Discard(_) | Rule::Purge(_) => {
-                    meant.is_some() || !path.is_rare()
-                }
-                _ => false,
-            };
+            let is_hiding = matches!(
+                rule,
+                Rule::Drop(_) | Rule::Mask(_) | Rule::Hash(_) | Rule::Discard(_) | Rule::Purge(_)
+            );
+            let may_expose = is_hiding && (meant.is_some() || !path.is_rare());
             if may_expose {
                 return Err(Error::invalid(CONTEXT, message).hint(hint));
             }

@@ -11,7 +11,8 @@ use crate::step::Step;
 use crate::{expression, flattened};
 
 /// Top-level field names of a Debezium or `row_change` envelope that table columns rarely have.
-const ENVELOPE_FIELDS: [&str; 7] = ["record", "op", "before", "after", "unchanged", "json_nulls", "src"];
+pub(crate) const ENVELOPE_FIELDS: [&str; 7] =
+    ["record", "op", "before", "after", "unchanged", "json_nulls", "src"];
 
 /// The column names seen in change records so far, which distinguish columns from the change record's own
 /// fields, such as `op`.

@@ -138,6 +138,9 @@ impl LineMarks {
             return None;
         }
 
+        if columns_header.is_some() {
+            cleaner.expect_table_rows();
+        }
         if let Some(value) = record.field("value").filter(|json| *json != "null") {
             self.has_changes = message::change::is_change(value.as_bytes());
         }

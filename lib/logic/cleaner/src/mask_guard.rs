@@ -1,4 +1,5 @@
-//! Detects a `mask`, `hash` or `drop` rule whose field the rows do not have, so that a misspelt name leaks no data.
+//! Detects a rule that is to hide a field or a row, and whose field the rows do not have, so that a misspelt name leaks
+//! no data.
 
 use ndjson::FieldNameChecker;
 use pipeline::clean::FieldPath;
@@ -6,6 +7,8 @@ use streaming_records::SourceColumns;
 
 use crate::json_text::{JsonKind, json_kind};
 use crate::key_layout::is_id_name;
+use crate::known_columns::ENVELOPE_FIELDS;
+use crate::message_parts::split_at_row;
 use crate::row::{Field, Row};
 use crate::violation::Violation;
 
@@ -19,6 +22,16 @@ pub(crate) enum ColumnEvidence {
     None,
 }
 
+/// What the records of the input are, which tells whether a field that they lack may be optional.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RowKind {
+    /// Any JSON objects. Each has its own fields.
+    Document,
+    /// Plain rows that have all columns of their table or file.
+    Table,
+    Change,
+}
+
 /// Tracks whether the field of one step occurs in the input.
 #[derive(Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "independent observations")]
@@ -28,8 +41,10 @@ pub(crate) struct MaskGuard {
     hidden_paths: Vec<FieldPath>,
     /// The field itself, and the fields from which earlier rules derive it.
     origins: Vec<FieldPath>,
-    /// True for `drop`, which often names a field that is gone. Only a similar name then shows a mistake.
+    /// True for `drop`, `discard` and `purge`. Their values have no typical form, so only names can show a mistake.
     pub(crate) is_lenient: bool,
+    /// True if an earlier rule sets the field, which it may do for only some rows.
+    pub(crate) is_derived: bool,
     has_matched: bool,
     /// Set if the current row lacks the field. This counts as a miss unless the row is filtered or rejected.
     is_missing_in_row: bool,
@@ -48,6 +63,7 @@ impl MaskGuard {
             hidden_paths,
             origins,
             is_lenient: false,
+            is_derived: false,
             has_matched: false,
             is_missing_in_row: false,
             has_missed: false,
@@ -95,7 +111,9 @@ impl MaskGuard {
 
         self.is_missing_in_row |= match evidence {
             ColumnEvidence::Complete => true,
-            ColumnEvidence::Partial => self.suggested_name.is_some() || has_more_than_a_key(row),
+            ColumnEvidence::Partial => {
+                self.suggested_name.is_some() || !self.is_lenient && has_more_than_a_key(row)
+            }
             ColumnEvidence::None => false,
         };
         Ok(())
@@ -161,6 +179,10 @@ impl MaskGuard {
 
     /// Looks for the field in a rejected change record, which may not have reached this rule.
     pub(crate) fn inspect_rejected(&mut self, record: &Row, after: &Row) {
+        if self.is_lenient {
+            return;
+        }
+
         let has_origin =
             |row: &Row| self.origins.iter().any(|path| row.field(path.top_level_name()).is_some());
         self.has_missed |= !has_origin(record) && !has_origin(after);
@@ -176,16 +198,38 @@ impl MaskGuard {
         self.has_missed && !self.has_matched && !self.path.is_rare()
     }
 
-    /// Whether the rule more likely names a wrong field than an optional one. A change record has all columns.
-    pub(crate) fn is_likely_wrong(&self, is_change_stream: bool) -> bool {
-        let lacks_column = self.is_source_column.map_or(is_change_stream, |is_column| !is_column);
-        if self.is_lenient {
-            return self.is_unmatched()
-                && lacks_column
-                && self.suggested_name.is_some()
-                && self.path.nested_names().is_empty();
+    /// Whether the rule more likely names a wrong field than an optional one.
+    pub(crate) fn is_likely_wrong(&self, rows: RowKind) -> bool {
+        if !self.is_unmatched() {
+            return false;
         }
-        self.is_unmatched() && (lacks_column || self.has_seen_lookalike || self.suggested_name.is_some())
+
+        let has_similar_name = self.suggested_name.is_some();
+        if self.is_lenient {
+            let lacks_column = match self.is_source_column {
+                Some(is_column) => !is_column,
+                None => rows != RowKind::Document || has_similar_name,
+            };
+            return lacks_column && self.names_input_column();
+        }
+
+        let lacks_column = match (self.is_source_column, rows) {
+            (Some(is_column), _) => !is_column,
+            (None, RowKind::Change) => true,
+            (None, RowKind::Table) => self.names_input_column(),
+            (None, RowKind::Document) => false,
+        };
+        lacks_column || self.has_seen_lookalike || has_similar_name
+    }
+
+    /// Whether the field is one that each complete row of the input must have. A field inside a column may be optional,
+    /// and so may the old row and the envelope's own fields.
+    fn names_input_column(&self) -> bool {
+        let (wrappers, names) = split_at_row(&self.path);
+        let [name] = &names[..] else { return false };
+
+        let is_in_old_row = wrappers.iter().any(|wrapper| wrapper == "before");
+        !self.is_derived && !is_in_old_row && !ENVELOPE_FIELDS.contains(&name.as_str())
     }
 
     pub(crate) fn path(&self) -> &FieldPath {

@@ -125,9 +125,11 @@ impl MessageCleaner {
         self.cleaner
             .set_origin(Origin { partition: message.partition, offset: message.offset }, marks.as_ref());
 
-        let columns = message
-            .header(SourceColumns::HEADER)
-            .and_then(|header| self.columns.rewrite(header, RuleScope::Row));
+        let columns_header = message.header(SourceColumns::HEADER);
+        if columns_header.is_some() {
+            self.cleaner.expect_table_rows();
+        }
+        let columns = columns_header.and_then(|header| self.columns.rewrite(header, RuleScope::Row));
 
         let (outcome, mut output) = if Marks::is_bare(message.key, message.value) {
             (Outcome::BareMark, Some(bare_mark()))

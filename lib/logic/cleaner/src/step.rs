@@ -131,7 +131,7 @@ impl Step {
             )
     }
 
-    /// Lets the guard of a `mask`, `hash` or `drop` step look for its field in a row.
+    /// Lets the guard of the step, if it has one, look for its field in a row.
     pub(crate) fn inspect(&mut self, row: &Row, evidence: ColumnEvidence) -> Result<(), Violation> {
         if let Some(guard) = &mut self.guard {
             guard.inspect(row, evidence)?;

@@ -71,12 +71,14 @@
 //! `dedupe` forgets its keys when a snapshot starts. The header `bareplane.columns` gets the columns after the rules. It is
 //! removed if a jq expression does more than select rows, and assign or delete named fields.
 //!
-//! # Masks that match nothing
+//! # Rules that match nothing
 //!
-//! If no row has the field of a `mask` or `hash`, it counts as optional, and a warning names it. But the rule is
-//! probably wrong if the source table lacks that column (by `BAREPLANE_COLUMNS`, or else by its change records), or
-//! if the rows seem to have the value elsewhere: under a similar name, nested, or as an unmasked email address or
-//! long number.
+//! A `mask`, `hash`, `drop`, `discard` or `purge` whose field no row has is probably wrong in these cases:
+//!
+//! - the input has fixed columns, and this is none of them. That holds for CSV, Parquet and Avro files, change records,
+//!   messages with the header `bareplane.columns`, and rows under `BAREPLANE_COLUMNS`
+//! - the rows have a field with a similar name
+//! - for `mask` and `hash`, the rows seem to have the value elsewhere: nested, or as an unmasked email address or long number
 //!
 //! Such rows are held back until one has the field. The run ends with
 //! status 2, without writing them, at the end of the input, after 64 MiB, or when it would have to wait more
@@ -84,8 +86,9 @@
 //! whose parent object is null, and deletes that have only a key do not stop the run. A delete does not say
 //! whether it has only a key: that is assumed if, beside IDs and small numbers, it has at most one column.
 //!
-//! A row is rejected if it spells a masked field in another case, or has it inside a list or a text. The same holds for
-//! `drop`, which otherwise ends the run only if the table lacks the column, and has one with a similar name.
+//! Any other field that no row has counts as optional, and a warning names it.
+//!
+//! A row is rejected if it spells the field of such a rule in another case, or has it inside a list or a text.
 //!
 //! # Topics
 //!
@@ -127,7 +130,7 @@
 //! # Exit status
 //!
 //! 0 all rows are printed, filtered or in the file of `--reject`; 1 more rows were rejected than
-//! `--max-reject` allows, or a transform with `--until` has rejected a change for its key; 2 invalid rule or document, a mask that misses its field, or a bad row without
+//! `--max-reject` allows, or a transform with `--until` has rejected a change for its key; 2 invalid rule or document, a rule that misses its field, or a bad row without
 //! `--reject`; 3 reading or writing failed, or interrupted: the rows read so far are printed.
 //!
 //! # Notes

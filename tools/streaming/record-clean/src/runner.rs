@@ -87,6 +87,9 @@ impl<'a> Runner<'a> {
         let mut reader = LineReader::new(rows, MAX_LINE_BYTES);
 
         loop {
+            if reader.input().is_converted() {
+                self.lines.cleaner_mut().expect_table_rows();
+            }
             while let Some(line) = reader.next_line() {
                 self.process_line(&line)?;
             }

@@ -263,12 +263,7 @@ fn another_column_with_the_value_of_the_key_does_not_keep_it_plain() {
 }
 
 #[test]
-fn a_drop_that_misses_its_column_is_noticed_only_beside_a_similar_one() {
-    for (column, is_wrong) in [("email_address", true), ("city", false)] {
-        let mut cleaner = cleaner("drop: [email]");
-        pipe(&mut cleaner, &insert(&json!({"id": 1, column: "x"})));
-        assert_eq!(cleaner.unmatched_mask().is_some(), is_wrong, "{column}");
-    }
+fn a_row_that_spells_a_dropped_field_in_another_case_is_rejected() {
     assert_eq!(
         pipe(&mut cleaner("drop: [email]"), &json!({"EMAIL": EMAIL})),
         "drop: email: this row spells it EMAIL"

@@ -293,6 +293,26 @@ fn a_mask_is_unmatched_if_rows_that_are_written_lack_its_field() {
 }
 
 #[test]
+fn a_rule_that_is_to_hide_a_column_or_a_row_must_find_its_column() {
+    let row = json!({"id": 1, "password": "tulip", "meta": {}});
+    for rule in ["drop: [passwd]", "drop: [after.passwd]", "discard: {state: [private]}", "purge: {born: 9d}"]
+    {
+        assert!(is_unmatched(rule, &[insert(&row)]), "{rule}");
+    }
+    for rule in ["drop: [/passwd]", "drop: [meta.agent]", "drop: [unchanged]", "drop: [before.passwd]"] {
+        assert!(!is_unmatched(rule, &[insert(&row)]), "{rule}");
+    }
+
+    let key_only = delete(&json!({"shop": "north", "sku": "a-b"}));
+    assert!(!is_unmatched("drop: [password]", &[key_only]));
+    assert!(!is_unmatched("[copy: {spare: note}, drop: [spare]]", &[insert(&json!({"note": null}))]));
+
+    // Any other JSON object may have optional fields.
+    assert!(!is_unmatched("drop: [passwd]", &[row]));
+    assert!(is_unmatched("drop: [card]", &[json!({"card_number": "x"})]));
+}
+
+#[test]
 fn an_optional_field_may_be_missing_unless_the_rows_have_a_lookalike() {
     for (rule, row, is_wrong) in [
         ("mask: {phone: 3}", json!({"id": 1, "email": "eva@example.org", "via": "phone"}), false),
