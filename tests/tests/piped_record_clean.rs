@@ -46,6 +46,22 @@ fn flushes_rows_before_waiting_and_loses_none_on_a_signal() {
 }
 
 #[test]
+fn keeps_the_rejected_rows_of_earlier_runs() {
+    let dir = tempfile::tempdir().expect("a temporary folder");
+    let rejects = dir.path().join("bad.ndjson");
+    let path = rejects.to_str().expect("the path is UTF-8");
+
+    for rows in ["{\"day\":\"monday\"}\n", "{\"id\":1}\n", "{\"day\":\"friday\"}\n"] {
+        let mut child = spawn_record_clean(&["--rule", "require: [id]", "--reject", path]);
+        child.stdin.take().expect("stdin is piped").write_all(rows.as_bytes()).expect("the input is written");
+        assert!(child.wait_with_output().expect("record-clean exits").status.success());
+    }
+
+    let reject_records = std::fs::read_to_string(&rejects).expect("the file exists");
+    assert!(reject_records.contains("monday") && reject_records.contains("friday"), "{reject_records}");
+}
+
+#[test]
 fn exits_quietly_when_stdout_is_closed() {
     let mut child = spawn_record_clean(&["--rule", "trim: [a]"]);
     drop(child.stdout.take());

@@ -51,7 +51,8 @@ struct BatchMarker {
 }
 
 impl RejectWriter {
-    /// Creates or truncates the file; appends to it if the command runs on a batch.
+    /// Creates or truncates the file, for a command that reads all its input again in each run. Appends to it if the
+    /// command runs on a batch.
     ///
     /// # Errors
     /// Fails if the file cannot be opened.

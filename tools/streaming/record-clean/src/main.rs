@@ -122,10 +122,10 @@
 //!
 //! # Files
 //!
-//! The file of `--reject` is overwritten by each run. Only its owner can read it, because plain rows are not
-//! masked there, except with `--redact`. If there is a `mask` or `hash`, change records are saved without the masked, hashed and
-//! dropped columns, or without `row` if these cannot be found. Errors never show such values. In
-//! `db-extract --into`, rows are added to the file instead, once for each batch, until you remove it.
+//! Each run adds its rows to the file of `--reject`, until you remove it. In `db-extract --into`, a repeated batch replaces
+//! its earlier rows. Only the file's owner can read it, because plain rows are not masked there, except with `--redact`. If
+//! there is a `mask` or `hash`, change records are saved without the masked, hashed and dropped columns, or without `row` if
+//! these cannot be found. Errors never show such values.
 //!
 //! # Exit status
 //!
@@ -182,7 +182,7 @@ struct Args {
     /// Key for `hash` rules that name none
     #[arg(long, value_name = "FILE")]
     key_file: Option<PathBuf>,
-    /// Write bad rows to FILE and continue
+    /// Append bad rows to FILE and continue
     #[arg(long, value_name = "FILE")]
     reject: Option<PathBuf>,
     /// Leave the fields that rules hide out of these rows, so that they can be published
@@ -233,7 +233,7 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: &[Rule], out: &m
     {
         clean_topic(args, document, cleaner, &mut counts)
     } else {
-        let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
+        let rejects = args.reject.as_deref().map(cli::RejectWriter::append).transpose()?;
         let mut runner = Runner::new(&args.rows, cleaner, rejects, out)?;
         runner.redacts_rejects = args.redact;
 
