@@ -19,6 +19,16 @@ for watermark in 5s 130s; do
 done
 proved "one and three threads give the rows of processing row by row"
 
+MINUTES=(--window tumbling:1m --time ts --time-unit s --watermark 0s --agg n=count)
+for run in 1 2; do
+  printf '{"ts":600}\n{"ts":%s}\n{"run":%s}\n' $run $run >part
+  expect 0 stream-agg "${MINUTES[@]}" --late kept.late --reject kept.bad <part
+  BAREPLANE_BATCH=a-$run expect 0 stream-agg "${MINUTES[@]}" --late /dev/null --reject /dev/null --at-eof flush --out kept.out <part
+done
+[ "$(jq -sc 'map(.ts)' kept.late) $(jq -sc 'map(.row.run)' kept.bad)" = '[1,2] [1,2]' ] || fail "a run has removed the rows of the one before"
+[ "$(wc -l <kept.out)" = 2 ] || fail "a batch has removed the result of the one before"
+proved "late and rejected rows, and the results of batches, outlast the next run"
+
 resume() { stream-agg "${WINDOWS[@]}" --watermark 130s --checkpoint checkpoint --out results "$@" rows; }
 head -n 10000 events >rows
 expect 0 resume --at-eof keep

@@ -62,6 +62,8 @@
 //! status 2. With `--reject FILE`, they are written to FILE, and the run continues. Lines above 1 MiB are
 //! also rejected; only their first kilobyte is kept.
 //!
+//! Each run adds to the files of `--reject` and `--late`. Only a new `--checkpoint` starts them empty.
+//!
 //! # Change records
 //! In change records of db-extract(1) or Debezium, fields are found in the row. Inserts and snapshot reads are
 //! aggregated. An update, delete or truncate cannot be taken out of a window, and ends the run with status 2,

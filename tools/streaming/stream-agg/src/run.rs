@@ -69,6 +69,10 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     // A resumed run has already checked the first rows for the expected fields.
     let lines = if header.lines == 0 { lines.with_name_checker(job.expected_fields.clone()) } else { lines };
 
+    if checkpoint.is_none() {
+        keep_earlier_rows(&mut header, args, in_batch);
+    }
+
     let mut aggregator = Aggregator {
         job,
         stage,
@@ -136,6 +140,22 @@ fn validate_checkpoint_args(args: &Args, in_batch: bool) -> cli::Result<()> {
             .hint("keep them open with --checkpoint FILE, or end them with --at-eof flush"));
     }
     Ok(())
+}
+
+/// Makes a run without a checkpoint write after the late and rejected rows of earlier runs, whose input may be gone, and
+/// after the results of earlier batches.
+fn keep_earlier_rows(header: &mut Header, args: &Args, in_batch: bool) {
+    header.late_bytes = file_length(SideOutput::file(args.late.as_ref()));
+    header.reject_bytes = file_length(SideOutput::file(args.reject.as_ref()));
+    if in_batch {
+        header.out_bytes = file_length(args.out.as_ref());
+    }
+}
+
+/// Returns 0 if there is no such file.
+fn file_length(path: Option<&PathBuf>) -> u64 {
+    let metadata = path.and_then(|path| path.metadata().ok());
+    metadata.map_or(0, |metadata| metadata.len())
 }
 
 /// Opens an output file, if there is one, and cuts it to the length that the checkpoint has.
