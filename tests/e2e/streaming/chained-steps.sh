@@ -72,8 +72,7 @@ proved "a snapshot in the order of its key has no late rows, even if it pauses"
 
 for _ in 1 2; do expect 0 transform mask; done
 expect 0 rows masked -J
-assert_records 'length == 100 and all(.payload | fromjson.id | test("^[*]+$"))
-  and (map(.key | values) | all(test("^[*]+$")) and sort == unique)'
+assert_records 'length == 100 and all(.payload | fromjson.id | test("^[*]+$")) and all(.key == null)'
 changes c <snapshot && changes c <snapshot
 expect 1 kafka-lag pipeline.yaml
 assert_records 'map(select(.status == "fail" and .tool == "kafka-lag") | [.check, .target]) == [["rows-rejected", "shop.mask/T.reject"],

@@ -1,7 +1,5 @@
 //! Keeps a cleaned key from leading a change to another row, and a tombstone from showing a hidden value.
 
-use std::collections::HashMap;
-
 use pipeline::clean::Rule;
 
 use crate::key_and_headers::MessagePart;
@@ -13,8 +11,6 @@ use crate::step::{Step, Verdict};
 use crate::violation::Violation;
 use crate::warning::Warning;
 
-/// The maximum number of masked keys that are compared.
-const MAX_MASKED_KEYS: usize = 100_000;
 const USE_HASH: &str = "use `hash` for the columns of the key";
 
 /// Judges what the rules have made of keys.
@@ -26,8 +22,6 @@ pub(crate) struct KeyGuard {
     may_hide: bool,
     /// True if the rules take the new rows out of change records, so that no reader applies deletes.
     ignores_deletes: bool,
-    /// The original of each masked key; `None` if several rows have been written with it.
-    originals: HashMap<String, Option<String>>,
     /// True if a row has lacked a key's value that a jq expression could not be tried on.
     has_jq_removed_key: bool,
     warning: Option<(String, &'static str)>,
@@ -120,8 +114,8 @@ impl KeyGuard {
             || key.values.iter().any(|value| value.is_guess && value.has_changed())
     }
 
-    /// Returns why the record cannot reach its row, if so. Also notes a warning, remembers masked keys, and removes the
-    /// key of a plain row if it would stand for several rows.
+    /// Returns why the record cannot reach its row, if so. Also notes a warning, and removes the key of a plain
+    /// row if it may stand for several rows.
     fn check_identity(
         &mut self,
         key: &mut MessagePart,
@@ -155,29 +149,15 @@ impl KeyGuard {
             value.has_changed() && value.cleaned().is_some_and(|(_, json)| json.starts_with("\"*"))
         };
         let name = needed().find(is_masked)?.name.clone();
-        self.warning.get_or_insert_with(|| {
-            (format!("the rules mask {name} in the key, so different rows may get the same key"), USE_HASH)
-        });
+        let problem = format!("the rules mask {name} in the key, so different rows may get the same key");
+        self.warning.get_or_insert_with(|| (problem.clone(), USE_HASH));
 
-        let masked_key = key.cleaned_text()?;
-        let Some(original) = self.originals.get_mut(&masked_key) else {
-            if self.originals.len() < MAX_MASKED_KEYS {
-                self.originals.insert(masked_key, Some(key.original_text.clone()));
-            }
-            return None;
-        };
-        if original.as_ref() == Some(&key.original_text) {
-            return None;
-        }
-
+        // The other row may be from any earlier run, so no masked key is known to be unique. A key without names may only
+        // choose the partition of a change.
         if is_key_only || is_change && key.has_names() {
-            return Some(format!("with {name} masked, another row has the same key; {USE_HASH}"));
+            return Some(format!("{problem}; {USE_HASH}"));
         }
-
-        // A key without names may only choose the partition of a change.
-        if is_change {
-            *original = None;
-        } else {
+        if !is_change {
             key.remove();
         }
         None

@@ -63,7 +63,7 @@
 //! {"record":"message","key":"ADA","value":null}
 //! ```
 //!
-//! Use `hash` for the columns of a key. If a rule removes or masks one, a warning says so, and changes that would miss their row
+//! Use `hash` for the columns of a key. If a rule removes or masks one, a warning says so, and changes that could miss their row
 //! or reach another one are rejected. bareplane-pipeline(5) has the details.
 //!
 //! The marks of a snapshot, in the header `bareplane.position`, are passed on. If a filtered or rejected message starts or

@@ -93,7 +93,6 @@ fn for_each_form(test: impl Fn(Way, &[Value; 3])) {
 fn a_tombstone_gets_the_key_of_its_row_and_neither_shows_the_value() {
     for rules in [
         "hash: {fields: [email]}",
-        "mask: {email: 3}",
         "[rename: {email: contact}, hash: {fields: [contact]}]",
         "[upper: [email], trim: [email], cast: {email: text}, hash: {fields: [email]}, keep: [id, email]]",
         "[jq: '.email |= ascii_upcase', hash: {fields: [email]}]",
@@ -199,17 +198,22 @@ fn a_tombstone_before_any_row_needs_the_names_of_its_key() {
 
 #[test]
 fn a_masked_key_never_leads_to_another_row() {
-    let [first, second] = [EMAIL, "joe@example.net"];
+    let named_key = json!({"email": EMAIL}).to_string();
     for way in WAYS {
+        // An earlier run may have written joe@example.net, which has the same mask.
         let plain =
-            [message(first, &row(first)), message(second, &row(second)), message(second, &Value::Null)];
-        let cleaned = run(way, "mask: {email: 3}", &plain);
-        assert!(cleaned[0]["key"].is_string() && cleaned[1].is_object() && cleaned[1]["key"].is_null());
-        assert!(cleaned[2].as_str().unwrap().contains("another row has the same key"));
-        let changes =
-            [first, second].map(|email| message(&json!({"email": email}).to_string(), &insert(&row(email))));
-        assert!(run(way, "mask: {email: 3}", &changes)[1].is_string());
+            run(way, "mask: {email: 3}", &[message(EMAIL, &row(EMAIL)), message(EMAIL, &Value::Null)]);
+        assert!(plain[0]["value"]["email"] == "************net" && plain[0]["key"].is_null(), "{}", plain[0]);
+        assert!(plain[1].as_str().unwrap().contains("use `hash`"));
+
+        let changes = run(way, "mask: {email: 3}", &[message(&named_key, &insert(&row(EMAIL)))]);
+        assert!(changes[0].as_str().unwrap().contains("use `hash`"));
     }
+
+    for_each_form(|way, messages| {
+        let text = json!(run(way, "mask: {email: 3}", messages)).to_string();
+        assert!(!text.contains("@example"), "{text}");
+    });
 }
 
 #[test]
@@ -219,8 +223,6 @@ fn the_key_of_the_source_guards_changes_outside_of_messages() {
     for (rules, last, is_rejected) in [
         ("drop: [email]", &key_only, true),
         ("drop: [email]", &delete(row(EMAIL)), false),
-        ("mask: {email: 3}", &key_only, false),
-        ("mask: {email: 3}", &insert(&row("joe@example.net")), true),
         ("[copy: {k: email}, hash: {fields: [k]}, drop: [email]]", &key_only, false),
     ] {
         let mut cleaner = cleaner(rules);
@@ -230,6 +232,12 @@ fn the_key_of_the_source_guards_changes_outside_of_messages() {
     }
 
     assert!(pipe(&mut cleaner("drop: [email]"), &key_only).is_string());
+
+    for change in [insert(&row(EMAIL)), key_only] {
+        let mut cleaner = cleaner("mask: {email: 3}");
+        cleaner.declare_key(&["email".parse().unwrap()]);
+        assert!(pipe(&mut cleaner, &change).is_string(), "{change}");
+    }
 }
 
 #[test]

@@ -220,10 +220,17 @@ fn keys_and_headers_that_repeat_a_masked_column_are_masked() {
         record["headers"] = json!([["account", iban], ["trace", "abc"]]);
         record
     };
-    for key in ["@", "1", r#"[1,"@"]"#, r#"{"iban":"@"}"#, r#"{"payload":{"iban":"@"}}"#, "Struct{iban=@}"] {
+    for key in ["@", "1", r#"[1,"@"]"#, "Struct{iban=@}"] {
         for rule in ["mask: {iban: 2}", "mask: {value.after.iban: 2}"] {
             assert_eq!(clean(rule, &record(key, IBAN)), record(key, MASKED_IBAN), "{rule} {key}");
         }
+    }
+
+    // A key with names identifies the row of its change.
+    for key in [r#"{"iban":"@"}"#, r#"{"payload":{"iban":"@"}}"#] {
+        let rejected = clean("mask: {iban: 2}", &record(key, IBAN));
+        assert!(rejected.as_str().unwrap().contains("use `hash`"), "{key}");
+        assert_eq!(clean("lower: [iban]", &record(key, IBAN)), record(key, &IBAN.to_lowercase()), "{key}");
     }
 
     assert_eq!(clean("drop: [iban]", &record("@", IBAN))["key"], Value::Null);
@@ -234,9 +241,13 @@ fn keys_and_headers_that_repeat_a_masked_column_are_masked() {
 #[test]
 fn a_tombstone_gets_the_key_of_its_delete() {
     let records = |iban: &str| [message(iban, &delete(&json!({"iban": iban}))), message(iban, &Value::Null)];
-    assert_eq!(clean_all("mask: {iban: 2}", &records(IBAN)), records(MASKED_IBAN));
+    let lowered = IBAN.to_lowercase();
+    assert_eq!(clean_all("lower: [iban]", &records(IBAN)), records(&lowered));
+    assert!(clean_all("mask: {iban: 2}", &records(IBAN)).iter().all(Value::is_string));
+
     let named_key_tombstone = |iban: &str| message(&json!({"iban": iban}).to_string(), &Value::Null);
-    assert_eq!(clean("mask: {iban: 2}", &named_key_tombstone(IBAN)), named_key_tombstone(MASKED_IBAN));
+    assert_eq!(clean("lower: [iban]", &named_key_tombstone(IBAN)), named_key_tombstone(&lowered));
+    assert!(clean("mask: {iban: 2}", &named_key_tombstone(IBAN)).is_string());
     assert!(clean("mask: {iban: 2}", &message(IBAN, &Value::Null)).as_str().unwrap().contains("tombstone"));
     let by_id = [message("1", &insert(&json!({"id": 1, "iban": null}))), message("2", &Value::Null)];
     assert_eq!(clean_all("mask: {iban: 2}", &by_id), by_id);
