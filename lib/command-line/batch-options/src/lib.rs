@@ -6,7 +6,7 @@
 mod loss;
 mod sink;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use batch_spool::{Buffering, CommandFailure, DeliverySummary, Pipeline, SpoolSettings};
@@ -32,6 +32,8 @@ pub struct IntoArgs {
     /// Send a batch when its first row is this old
     #[arg(long, value_name = "TIME", default_value = "10s", requires = "into")]
     roll_age: Span,
+    #[arg(skip)]
+    accepts_gaps: bool,
 }
 
 /// The `--into` options of a source of logs, which reads on while its commands fail.
@@ -86,13 +88,8 @@ impl IntoArgs {
 
     /// With `accepts_gaps`, lets the commands continue although their target lacks earlier batches.
     #[must_use]
-    pub fn accepting_gaps(mut self, accepts_gaps: bool) -> Self {
-        if accepts_gaps {
-            for command in &mut self.commands {
-                command.set_variable(cli::ACCEPT_GAPS_VARIABLE, "1");
-            }
-        }
-        self
+    pub fn accepting_gaps(self, accepts_gaps: bool) -> Self {
+        Self { accepts_gaps, ..self }
     }
 
     /// Opens the spool with the batches that earlier runs left, or returns `None` without `--into`. `source`
@@ -128,8 +125,15 @@ impl IntoArgs {
             return Err(Error::invalid(context, message).hint("use --into again; --into cat prints them"));
         }
 
+        // A target that lacks earlier rows gets them again, and then they are no duplicates.
+        let memory = memory_directory(state).context(context)?;
+        let starts_over = self.accepts_gaps || !state.exists();
+        if starts_over && memory.exists() {
+            std::fs::remove_dir_all(&memory).context(format!("removing {}", memory.display()))?;
+        }
+
         let settings = SpoolSettings {
-            commands: self.commands.clone(),
+            commands: self.commands_with_variables(&memory),
             max_batch_bytes: self.roll_bytes.bytes,
             max_batch_age: self.roll_age.into(),
             batch_id_variable: cli::BATCH_ID_VARIABLE,
@@ -137,6 +141,22 @@ impl IntoArgs {
         };
         Spool::open(state, lock, source, settings, Arc::clone(stop)).map(Some).context(context)
     }
+
+    fn commands_with_variables(&self, memory: &Path) -> Vec<Pipeline> {
+        let mut commands = self.commands.clone();
+        for command in &mut commands {
+            command.set_variable(cli::BATCH_MEMORY_VARIABLE, &memory.to_string_lossy());
+            if self.accepts_gaps {
+                command.set_variable(cli::ACCEPT_GAPS_VARIABLE, "1");
+            }
+        }
+        commands
+    }
+}
+
+/// Returns the value of [`cli::BATCH_MEMORY_VARIABLE`]. It is absolute, since a command may change its directory.
+fn memory_directory(state: &Path) -> std::io::Result<PathBuf> {
+    Ok(std::path::absolute(state)?.with_added_extension("memory"))
 }
 
 /// Ends the input, waits for the commands, and reports undelivered batches. A source that runs until it is

@@ -11,6 +11,10 @@ pub const BATCH_ID_VARIABLE: &str = "BAREPLANE_BATCH";
 /// The name of the environment variable that lets a sink continue although its target lacks earlier batches.
 pub const ACCEPT_GAPS_VARIABLE: &str = "BAREPLANE_ACCEPT_GAPS";
 
+/// The name of the environment variable with the directory in which a command may remember the rows of earlier batches.
+/// The source removes it when it may send those rows again.
+pub const BATCH_MEMORY_VARIABLE: &str = "BAREPLANE_BATCH_MEMORY";
+
 /// Returns whether this command runs under the `--into` of an unattended source, which retries failures.
 pub fn is_unattended() -> bool {
     std::env::var_os("BAREPLANE_UNATTENDED").is_some_and(|value| value == "1")

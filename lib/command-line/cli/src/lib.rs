@@ -62,7 +62,8 @@ mod wrong_input;
 pub use answer::Answer;
 pub use args::{Duration, Format, Timestamp, parse_server_url, parse_url_option};
 pub use batch::{
-    ACCEPT_GAPS_VARIABLE, BATCH_ID_VARIABLE, BatchId, accepts_gaps, check_gap, is_unattended, skips_change,
+    ACCEPT_GAPS_VARIABLE, BATCH_ID_VARIABLE, BATCH_MEMORY_VARIABLE, BatchId, accepts_gaps, check_gap,
+    is_unattended, skips_change,
 };
 pub use batch_state::BatchState;
 pub use cache::cache_path;

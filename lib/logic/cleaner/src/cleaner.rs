@@ -7,7 +7,7 @@ use jiff::civil::DateTime;
 use message::change::Op;
 use ndjson::FieldNameChecker;
 use pipeline::clean::{Dedupe, FieldPath, Hash, Rule};
-use ring::hmac;
+use ring::{digest, hmac};
 use streaming_records::{Marks, SourceColumns};
 
 use crate::change::{Change, ChangeFormat};
@@ -243,8 +243,42 @@ impl Cleaner {
         offsets
     }
 
+    /// Gives `dedupe` the keys of earlier runs, which [`Self::take_changed_keys`] has returned, and has it track them.
+    ///
+    /// # Errors
+    /// Fails if a part is damaged.
+    pub fn restore_keys(&mut self, parts: &BTreeMap<String, String>, context: &str) -> fault::Result<()> {
+        for (index, (rule, state)) in self.dedupe_rules().enumerate() {
+            let prefix = format!("{index}-");
+            let own_parts = parts.iter().filter(|(name, _)| name.starts_with(&prefix));
+            state
+                .restore(rule, own_parts.map(|(_, text)| text.as_str()))
+                .ok_or_else(|| Error::invalid(context, "the stored keys of dedupe are damaged"))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the name and the text of each part of the keys that has changed. An empty one is gone.
+    pub fn take_changed_keys(&mut self) -> Vec<(String, String)> {
+        let mut parts = Vec::new();
+        for (index, state) in self.dedupe_states_mut().enumerate() {
+            for (number, text) in state.take_changed_parts() {
+                parts.push((format!("{index}-{number}"), text));
+            }
+        }
+        parts
+    }
+
+    /// Returns a digest of the rules up to the last `dedupe`, which decide the keys that it sees; `None` if there is none.
+    pub fn dedupe_fingerprint(&self) -> Option<String> {
+        let last = self.rules.iter().rposition(|rule| matches!(rule, Rule::Dedupe(_)))?;
+        let json = serde_json::to_vec(&self.rules[..=last]).ok()?;
+        let digest = digest::digest(&digest::SHA256, &json);
+        Some(data_encoding::HEXLOWER.encode(&digest.as_ref()[..8]))
+    }
+
     /// Returns each `dedupe` rule with its state.
-    pub(crate) fn dedupe_rules(&mut self) -> impl Iterator<Item = (&Dedupe, &mut DedupeState)> {
+    fn dedupe_rules(&mut self) -> impl Iterator<Item = (&Dedupe, &mut DedupeState)> {
         self.steps.iter_mut().filter_map(|step| match &step.rule {
             Rule::Dedupe(rule) => Some((rule, step.dedupe_state.as_mut()?)),
             _ => None,

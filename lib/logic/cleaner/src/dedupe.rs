@@ -87,6 +87,9 @@ impl DedupeState {
         if self.is_at_snapshot_start() {
             for (_, entry) in self.keys.extract_if(|_, entry| entry.origin.partition == origin.partition) {
                 self.order.remove(&entry.age);
+                if let Some(stored) = &mut self.stored {
+                    stored.remove(entry.age.number);
+                }
             }
             self.previous_time = None;
         }

@@ -98,26 +98,12 @@ impl TableCleaner {
     /// Fails if a part is damaged.
     pub fn restore_keys(&mut self, parts: &BTreeMap<String, String>) -> fault::Result<()> {
         let Some(lines) = &mut self.lines else { return Ok(()) };
-        for (index, (rule, state)) in lines.cleaner_mut().dedupe_rules().enumerate() {
-            let prefix = format!("{index}-");
-            let own_parts = parts.iter().filter(|(name, _)| name.starts_with(&prefix));
-            state
-                .restore(rule, own_parts.map(|(_, text)| text.as_str()))
-                .ok_or_else(|| Error::invalid(CONTEXT, "the stored keys of dedupe are damaged"))?;
-        }
-        Ok(())
+        lines.cleaner_mut().restore_keys(parts, CONTEXT)
     }
 
     /// Returns the name and the text of each part of the keys that has changed. An empty one is gone.
     pub fn take_changed_keys(&mut self) -> Vec<(String, String)> {
-        let Some(lines) = &mut self.lines else { return Vec::new() };
-        let mut parts = Vec::new();
-        for (index, (_, state)) in lines.cleaner_mut().dedupe_rules().enumerate() {
-            for (number, text) in state.take_changed_parts() {
-                parts.push((format!("{index}-{number}"), text));
-            }
-        }
-        parts
+        self.lines.as_mut().map_or_default(|lines| lines.cleaner_mut().take_changed_keys())
     }
 
     /// Makes `dedupe` forget all keys.

@@ -135,9 +135,13 @@
 //!
 //! # Notes
 //!
-//! A row is at most 16 MiB long, and has at most 4096 fields, with unique names. Without `--kafka`, `dedupe` forgets its
-//! keys at the end of the run; in `db-extract --into`, each batch is a run.
+//! A row is at most 16 MiB long, and has at most 4096 fields, with unique names.
+//!
+//! In a pipeline of `--into`, `dedupe` keeps digests of its keys beside the source's state, for all later batches and runs.
+//! It starts without keys after `--resnapshot` or `--accept-gaps`, and after an edit of it or of an earlier rule. On a file or
+//! in a plain pipe, it compares the rows of that input.
 
+mod batch_keys;
 mod clock;
 mod reject_limit;
 mod report;
@@ -156,6 +160,7 @@ use pipeline::clean::{FieldPath, Rule};
 use pipeline::{Pipeline, SecretRef, Transform};
 use streaming_records::SourceColumns;
 
+use crate::batch_keys::BatchKeys;
 use crate::reject_limit::RejectLimit;
 use crate::runner::Runner;
 
@@ -233,13 +238,7 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: &[Rule], out: &m
     {
         clean_topic(args, document, cleaner, &mut counts)
     } else {
-        let rejects = args.reject.as_deref().map(cli::RejectWriter::append).transpose()?;
-        let mut runner = Runner::new(&args.rows, cleaner, rejects, out)?;
-        runner.redacts_rejects = args.redact;
-
-        let result = runner.clean_all(&args.rows, &args.row_input);
-        counts = runner.counts();
-        result.map(|()| Answer::Yes)
+        clean_file(args, cleaner, out, &mut counts)
     };
 
     // A run that has failed reports its counts too.
@@ -257,6 +256,24 @@ fn clean_input(args: &Args, document: Option<&Pipeline>, rules: &[Rule], out: &m
         return Ok(Answer::No);
     }
     Ok(answer)
+}
+
+fn clean_file(args: &Args, mut cleaner: Cleaner, out: &mut Out, counts: &mut Counts) -> cli::Result {
+    // A batch comes on standard input. A file is something else that its pipeline reads.
+    let batch_keys = if args.rows == Input::Stdin { BatchKeys::restore(&mut cleaner)? } else { None };
+
+    let rejects = args.reject.as_deref().map(cli::RejectWriter::append).transpose()?;
+    let mut runner = Runner::new(&args.rows, cleaner, rejects, out)?;
+    runner.redacts_rejects = args.redact;
+
+    let result = runner.clean_all(&args.rows, &args.row_input);
+    *counts = runner.counts();
+    result?;
+
+    if let Some(batch_keys) = batch_keys {
+        batch_keys.save(runner.cleaner_mut())?;
+    }
+    Ok(Answer::Yes)
 }
 
 #[cfg(not(minimal_build))]

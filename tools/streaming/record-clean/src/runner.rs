@@ -54,6 +54,10 @@ impl<'a> Runner<'a> {
         self.lines.counts()
     }
 
+    pub(crate) fn cleaner_mut(&mut self) -> &mut Cleaner {
+        self.lines.cleaner_mut()
+    }
+
     /// Cleans every row. All rows read so far are written before waiting for more input, unless a mask is
     /// unmatched.
     ///
