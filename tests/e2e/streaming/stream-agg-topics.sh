@@ -137,6 +137,14 @@ kafka_tool DeleteRecordsCommand --offset-json-file all.json >/dev/null
 expect 0 send_duplicate 03
 proved "the next run recognises a duplicate, and deleted rows do not block it"
 
+kafka_topic spread 2
+for partition in 0 1; do kcat -b "$KAFKA" -P -t spread -p $partition <<<'{"id":1,"ts":"2026-01-01T00:00:01Z"}'; done
+expect 2 stream-agg --window tumbling:1h --time ts --watermark 1m --agg n=count --dedupe id:10m --brokers "$KAFKA" --from topic:spread \
+  --to topic:seen --group spread --until end --at-eof flush
+assert_stderr "duplicate of one in another partition"
+[ -z "$(read_topic seen)" ] || fail "a result counts the duplicate"
+proved "a duplicate in another partition ends the run before it is counted"
+
 for topic in long short; do kafka_topic "$topic" 1; done
 kafka_tool ConfigCommand --alter --entity-type topics --entity-name long --add-config max.message.bytes=5000000 >/dev/null
 head -c 3000000 /dev/zero | tr '\0' x | kafka-relay --brokers "$KAFKA" --raw --max-bytes 4MiB --to topic:long

@@ -14,6 +14,7 @@ mod output_progress;
 mod reader;
 mod repeats;
 mod resumption;
+mod sightings;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -133,10 +133,11 @@
 //! at once. Each process needs its own ID: if two have the same, the older one ends with status 1. One whose
 //! commit hangs, and that cannot find out whether it was replaced, ends with status 3.
 //!
-//! Duplicates and joins are found only within partitions of the same number, so write matching rows with the
-//! same key and partitioner. A join ends with status 2 if it finds the rows of a pair in different partitions,
-//! or that one topic is partitioned by murmur2 and the other by CRC32. Results are partitioned by murmur2,
-//! unless the document names another partitioner for their topic.
+//! Matching rows of `--dedupe` and `--join` must be in partitions of the same number, so write them with the same key and
+//! partitioner. The run ends with status 2 if it finds such rows apart among the recent rows of its own partitions, or that one
+//! joined topic is partitioned by murmur2 and the other by CRC32. A document is refused if the topic's `key`
+//! does not keep duplicates together.
+//! Results are partitioned by murmur2, unless the document names another partitioner for their topic.
 //!
 //! It runs until it is stopped. With `--until end`, it ends at the current end of the topics; add
 //! `--at-eof flush` to close all windows there.

@@ -1,30 +1,18 @@
-//! Detects joined topics that put the same key into different partitions, where its rows never meet.
-
-use std::hash::{BuildHasher, RandomState};
+//! Detects topics that put the rows of a pair, or duplicates, into different partitions, where they never meet.
 
 use cli::Error;
 use event_windows::Side;
 use kafka::{PartitionerDetector, TopicPartition};
 
-/// The number of join keys that are remembered for each side.
-const REMEMBERED_KEYS: usize = 1 << 16;
+use super::sightings::Sightings;
 
 /// Looks for two signs: a pair whose rows are in different partitions, and message keys that were placed by
 /// different partitioners. The second also shows to a member that reads only one partition number.
 pub(super) struct CopartitionCheck {
-    within_us: u64,
-    hasher: RandomState,
-    /// For each side, the latest row of each hash bucket of join keys.
-    sightings: [Vec<Option<Sighting>>; 2],
+    /// The join keys of each side.
+    sightings: [Sightings; 2],
     /// The name and the detector of each input topic.
     detectors: Vec<(String, PartitionerDetector)>,
-}
-
-#[derive(Clone, Copy)]
-struct Sighting {
-    key_hash: u64,
-    time_us: i64,
-    partition: i32,
 }
 
 impl CopartitionCheck {
@@ -33,9 +21,7 @@ impl CopartitionCheck {
         let topics: Vec<_> = partitions.iter().filter(|partition| partition.partition == 0).collect();
         let detector = PartitionerDetector::new(partitions.len() / topics.len().max(1));
         Self {
-            within_us: within_us.unsigned_abs(),
-            hasher: RandomState::new(),
-            sightings: std::array::from_fn(|_| vec![None; REMEMBERED_KEYS]),
+            sightings: std::array::from_fn(|_| Sightings::new(within_us)),
             detectors: topics.iter().map(|first| (first.topic.clone(), detector.clone())).collect(),
         }
     }
@@ -67,23 +53,53 @@ impl CopartitionCheck {
         join_key: &[u8],
         time_us: i64,
     ) -> cli::Result<()> {
-        let key_hash = self.hasher.hash_one(join_key);
-        let bucket = usize::try_from(key_hash % REMEMBERED_KEYS as u64).unwrap_or_default();
         let own = usize::from(side == Side::Right);
-        self.sightings[own][bucket] = Some(Sighting { key_hash, time_us, partition: source.partition });
+        let number = partition_number(source);
+        self.sightings[own].record(join_key, time_us, number);
 
-        let is_missed_partner = |other: &Sighting| {
-            other.key_hash == key_hash
-                && other.partition != source.partition
-                && other.time_us.abs_diff(time_us) <= self.within_us
-        };
-        match self.sightings[1 - own][bucket].filter(is_missed_partner) {
-            Some(other) => {
-                Err(refusal(&format!("a row of {source} has a partner in partition {}", other.partition)))
-            }
+        match self.sightings[1 - own].find_elsewhere(join_key, time_us, number) {
+            Some(other) => Err(refusal(&format!("a row of {source} has a partner in partition {other}"))),
             None => Ok(()),
         }
     }
+}
+
+/// Looks for a row that is counted although it is a duplicate of one in another partition.
+pub(super) struct DuplicateCheck {
+    sightings: Sightings,
+    /// Whether the partitions with the same number share their keys, as in a join.
+    is_by_number: bool,
+}
+
+impl DuplicateCheck {
+    /// Creates the check for duplicates that are less than `within_us` apart.
+    pub(super) fn new(within_us: i64, is_join: bool) -> Self {
+        Self { sightings: Sightings::new(within_us - 1), is_by_number: is_join }
+    }
+
+    /// Records a counted row of the input partition with this index. Fails if it is a duplicate.
+    pub(super) fn observe_row(
+        &mut self,
+        source: &TopicPartition,
+        index: usize,
+        key: &[u8],
+        time_us: i64,
+    ) -> cli::Result<()> {
+        let task = if self.is_by_number { partition_number(source) } else { index };
+        if self.sightings.find_elsewhere(key, time_us, task).is_some() {
+            let reason = "a row is a duplicate of one in another partition, and would count twice";
+            return Err(Error::invalid(format!("reading {source}"), reason).hint(
+                "read one topic whose key is that of dedupe, with a new group; to make it: kafka-relay --from topic:A --to topic:B --key FIELD",
+            ));
+        }
+
+        self.sightings.record(key, time_us, task);
+        Ok(())
+    }
+}
+
+fn partition_number(source: &TopicPartition) -> usize {
+    usize::try_from(source.partition).unwrap_or_default()
 }
 
 fn refusal(evidence: &str) -> Error {
@@ -115,6 +131,23 @@ mod tests {
         assert!(observe_after_left_row(Side::Right, 0, 110).is_ok());
         assert!(observe_after_left_row(Side::Right, 1, 111).is_ok());
         assert!(observe_after_left_row(Side::Left, 1, 100).is_ok());
+    }
+
+    #[test]
+    fn only_a_duplicate_that_dedupe_cannot_see_is_refused() {
+        // Each case: whether the job joins, the second row's topic, partition, index and time, and whether it is refused.
+        for (is_join, topic, partition, index, time_us, is_refused) in [
+            (false, "V", 1, 2, 109, true),
+            (false, "V", 1, 2, 110, false),
+            (false, "V", 0, 0, 109, false),
+            (false, "W", 0, 1, 100, true),
+            (true, "W", 0, 1, 100, false),
+        ] {
+            let mut check = DuplicateCheck::new(10, is_join);
+            check.observe_row(&TopicPartition::new("V", 0), 0, b"7", 100).unwrap();
+            let result = check.observe_row(&TopicPartition::new(topic, partition), index, b"7", time_us);
+            assert_eq!(result.is_err(), is_refused, "{topic} {partition} {time_us}");
+        }
     }
 
     #[test]

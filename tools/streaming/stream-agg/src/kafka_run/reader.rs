@@ -3,12 +3,13 @@
 use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 
 use cli::Context;
+use event_windows::Side;
 use kafka::{Message, TopicPartition};
 use message::change::{self, Op};
 use schema_registry::{Decoder, Error as DecodeError, NEEDS_REGISTRY, is_framed};
 use streaming_records::Marks;
 
-use super::copartition::CopartitionCheck;
+use super::copartition::{CopartitionCheck, DuplicateCheck};
 use super::source::Source;
 use crate::changes::OLD_KEY_HEADER;
 use crate::job::Job;
@@ -23,6 +24,8 @@ pub(super) struct MessageReader<'a> {
     pub(super) parser: EventParser<'a>,
     /// `None` without a join.
     copartition_check: Option<CopartitionCheck>,
+    /// `None` without a dedupe.
+    duplicate_check: Option<DuplicateCheck>,
 }
 
 /// Parses one row at a time.
@@ -48,14 +51,16 @@ impl<'a> MessageReader<'a> {
         };
         let copartition_check =
             job.join_within_us.map(|within_us| CopartitionCheck::new(within_us, input_partitions));
-        Self { job, decoder, parser, copartition_check }
+        let is_join = job.join_within_us.is_some();
+        let duplicate_check = job.dedupe_within_us.map(|within_us| DuplicateCheck::new(within_us, is_join));
+        Self { job, decoder, parser, copartition_check, duplicate_check }
     }
 
     /// Processes a message of an input partition. Returns `None` if it is only a mark. The inner error concerns only
     /// this message.
     ///
     /// # Errors
-    /// Fails if the topics of a join are partitioned differently, or if the schema registry cannot be asked.
+    /// Fails if the rows of a pair or duplicates are in different partitions, or if the schema registry cannot be asked.
     #[inline]
     pub(super) fn process(
         &mut self,
@@ -135,6 +140,14 @@ impl<'a> MessageReader<'a> {
 
         let progress_us = progress_us.min(source.max_progress_us);
         let outcome = stage.process(source.stage_index, batch, &event, row, progress_us, &mut |_| {});
+        if let Some(check) = &mut self.duplicate_check
+            && outcome == Ok(Outcome::Counted)
+            && event.side == Side::Left
+            && !stage::has_null_field(batch.dedupe_key(&event))
+        {
+            check.observe_row(&source.id, source.global_index, batch.dedupe_key(&event), event.time_us)?;
+        }
+
         if outcome == Ok(Outcome::Counted)
             && source.earliest_us.is_none_or(|earliest_us| event.time_us < earliest_us)
         {
