@@ -19,7 +19,7 @@ lint_python() {
   local mypy=("${MYPY%/*}/mypy" --cache-dir "$CACHE/mypy")
   "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
     "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{definition,job_pods,job_processes,jobs,pods}.py \
-      tools/*/spark-render/templates/{columns,common,comparisons,computation,increments,layers,marks,plans,query,rows,stores}.py \
+      tools/*/spark-render/templates/{columns,common,comparisons,computation,increments,layers,marks,plans,query,repeats,rows,stores}.py \
       tools/*/spark-render/templates/{table_results,table_snapshots,tables,window_snapshots}.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/standins/{http_stub,idle_pods,kafka_coordinator}.py tests/conformance/*.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/soak tests/oracles/release_histories tests/bench/growth && "${mypy[@]}" --strict --disable-error-code import-untyped tests/keys

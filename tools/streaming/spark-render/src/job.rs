@@ -9,11 +9,12 @@ use serde_json::{Value, json};
 use crate::libraries::Library;
 
 /// The modules of a query's job. They become one file, so each follows those that it imports.
-const QUERY_MODULES: [(&str, &str); 13] = [
+const QUERY_MODULES: [(&str, &str); 14] = [
     ("marks", include_str!("../templates/marks.py")),
     ("columns", include_str!("../templates/columns.py")),
     ("rows", include_str!("../templates/rows.py")),
     ("stores", include_str!("../templates/stores.py")),
+    ("repeats", include_str!("../templates/repeats.py")),
     ("plans", include_str!("../templates/plans.py")),
     ("comparisons", include_str!("../templates/comparisons.py")),
     ("increments", include_str!("../templates/increments.py")),

@@ -66,8 +66,9 @@
 //! batch, about every ten seconds, so a row is joined with their state at that time. Each result is a JSON object, and
 //! its key comes from the topic's `key`.
 //!
-//! Delivery is at least once: after a crash or a lost executor, the results of one batch may be written again. Give the
-//! topic and its sinks a key.
+//! A job that was stopped or killed repeats its last batch, without the results that its topic has already; it knows them by the
+//! header `bareplane.batch`. Results can still be written twice if Spark retries a task while the job runs, as after the loss of an
+//! executor, or if a lookup has changed them before the repeat. A key on the topic and its sinks absorbs that.
 //!
 //! A message that does not fit `columns` goes to TOPIC.reject. So does one without a valid time, or more than a day
 //! ahead of the clock, since it would move the watermark. In another column of the type timestamp, a number counts seconds,

@@ -8,10 +8,11 @@ from pathlib import Path
 from typing import Callable, Mapping
 
 from py4j.protocol import Py4JJavaError
-from pyspark.sql import SparkSession
+from pyspark.sql import Column, DataFrame, SparkSession
 
 NAME = f'{STEP["pipeline"]}.{STEP["name"]}'
 DAY_US = 86_400_000_000
+CLOCK_SKEW_MS = 600_000
 # The consumer group in which kafka-lag finds the offsets.
 GROUP = f"{NAME}.spark"
 # Spark prints options in plans and errors, unless they have a word such as password, secret or token.
@@ -135,6 +136,20 @@ def kafka_options(brokers: str) -> dict[str, str]:
             shown = name if SETTING.fullmatch(name) else "a line of `security`"
             print(f"{NAME}: {shown} has no name in the Java client, and is not used", file=sys.stderr)
     return options
+
+
+def read_sent(spark: SparkSession, options: dict[str, str], topics: str, since_ms: int, identity: Column) -> DataFrame | None:
+    """Returns the `topic` and the `id` of each message that was written since that time, or None if the job may not read them."""
+    reader = spark.read.format("kafka").options(
+        **options, subscribe=topics, includeHeaders=True, failOnDataLoss=False,
+        startingTimestamp=since_ms - CLOCK_SKEW_MS, startingOffsetsByTimestampStrategy="latest")
+    try:
+        return reader.load().select("topic", identity.alias("id")).localCheckpoint()
+    except Py4JJavaError as error:
+        if "AuthorizationException" not in str(error):
+            raise
+        print(f"{NAME}: messages may be repeated, since the job may not read {topics}", file=sys.stderr)
+        return None
 
 
 def add_dropped(totals: dict[str, int], batch: Mapping[str, int]) -> dict[str, int]:

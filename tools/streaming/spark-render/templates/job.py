@@ -9,8 +9,7 @@ from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Optional
 
-from common import DAY_US, GROUP, NAME, add_dropped, kafka_options, publish_offsets, start_local_session, start_session, stop_local_session
-from py4j.protocol import Py4JJavaError
+from common import DAY_US, GROUP, NAME, add_dropped, kafka_options, publish_offsets, read_sent, start_local_session, start_session, stop_local_session
 from pyspark.sql import Column, DataFrame, Window
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
@@ -21,7 +20,6 @@ DIGITS = 24
 ONE = 10**DIGITS
 END_US = 84_006 * 86_400_000_000  # 2200-01-01
 FAR_US = 1 << 62
-CLOCK_SKEW_MS = 600_000
 GROWTH = 1.02
 BETWEEN = "\x1e"
 NUMBERS = ("sum", "min", "max", "avg", "quantile")
@@ -651,16 +649,9 @@ def without_sent(messages: DataFrame, options: dict, since_ms: int) -> DataFrame
     topics = ",".join(row.topic for row in messages.select("topic").distinct().collect())
     if not topics:
         return messages
-    reader = messages.sparkSession.read.format("kafka").options(
-        **options, subscribe=topics, includeHeaders=True, failOnDataLoss=False,
-        startingTimestamp=since_ms - CLOCK_SKEW_MS, startingOffsetsByTimestampStrategy="latest")
     identity = f.try_element_at("headers", f.lit(-1))["value"]
-    try:
-        sent = reader.load().select("topic", identity.alias("id")).localCheckpoint()
-    except Py4JJavaError as error:
-        if "AuthorizationException" not in str(error):
-            raise
-        print(f"{NAME}: messages may be repeated, since the job may not read {topics}", file=sys.stderr)
+    sent = read_sent(messages.sparkSession, options, topics, since_ms, identity)
+    if sent is None:
         return messages
     return messages.withColumn("id", identity).join(sent, ["topic", "id"], "left_anti")
 

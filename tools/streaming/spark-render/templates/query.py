@@ -18,6 +18,7 @@ from pyspark.errors import PySparkException
 from pyspark.sql import DataFrame, SparkSession
 from pyspark.sql import functions as f
 from pyspark.sql.streaming import DataStreamWriter, StreamingQuery
+from repeats import find_interrupted_batch, unsent_messages, with_batch_header
 from rows import Reader, Refusal, address, as_messages, as_rejects, columns_of, parse, quote, read_lookup, run_sql
 from stores import MAX_BATCH_MESSAGES, UNAVAILABLE, Checkpoint, Topics
 from table_results import TableQuery
@@ -73,9 +74,9 @@ class Reporter:
         self.published_at = 0.0
 
     def new_batches(self, query: StreamingQuery, side: str = "input") -> list[dict[str, Any]]:
-        """Returns those with input, or those with output. Spark also reports a batch that it has not run yet."""
+        """Returns those with input, or those with output. Spark also reports a batch that it has not run yet. An unknown count is -1."""
         batches = [json.loads(batch.json()) for batch in query._jsq.recentProgress()
-                   if (batch.numInputRows() if side == "input" else batch.sink().numOutputRows()) > 0
+                   if (batch.numInputRows() if side == "input" else batch.sink().numOutputRows()) != 0
                    and batch.batchId() > self.last_batches.get(query.id + side, -1)]
         if batches:
             self.last_batches[query.id + side] = batches[-1]["batchId"]
@@ -97,6 +98,14 @@ class Reporter:
             self.topics.write(as_rejects(late))
             counts[topic]["lost"] += late.count()
 
+    def count_lost(self, results: StreamingQuery) -> None:
+        for batch in self.new_batches(results):
+            if any(state["numRowsDroppedByWatermark"] for state in batch["stateOperators"]):
+                self.keep_late_rows(batch, self.counts)
+        for batch in self.new_batches(results, "output"):
+            if lost := batch.get("observedMetrics", {}).get(OUTPUT, {}).get("lost"):
+                self.counts[FIRST_TOPIC]["lost"] += lost
+
     def report(self, results: StreamingQuery, rejects: StreamingQuery, is_once: bool) -> None:
         progress = results._jsq.lastProgress()
         sources = json.loads(progress.json())["sources"] if progress else []
@@ -108,12 +117,7 @@ class Reporter:
         for batch in self.new_batches(rejects):
             for name, observed in batch.get("observedMetrics", {}).items():
                 counts[STEP["from"][name]["topic"]].update(observed)
-        for batch in self.new_batches(results):
-            if any(state["numRowsDroppedByWatermark"] for state in batch["stateOperators"]):
-                self.keep_late_rows(batch, counts)
-        for batch in self.new_batches(results, "output"):
-            if lost := batch.get("observedMetrics", {}).get(OUTPUT, {}).get("lost"):
-                counts[FIRST_TOPIC]["lost"] += lost
+        self.count_lost(results)
 
         is_due = counts or ends != self.published or time.monotonic() > self.published_at + RENEWAL_SECONDS
         if is_due and publish_offsets(self.topics.spark, self.topics.options, ends, partial(add_counts, counts), is_once, self.checkpoint.report()):
@@ -190,6 +194,16 @@ class StreamQuery:
         for name in [*earlier, f"{self.directory}/staged"]:
             self.checkpoint.remove(name)
 
+    def recover(self, messages: DataFrame, interrupted: int, started_ms: int) -> None:
+        """Repeats an interrupted batch without the messages that it has written, and catches up."""
+        def write(batch: DataFrame, number: int) -> None:
+            self.topics.write(unsent_messages(batch, self.topics, started_ms) if number == interrupted else batch)
+
+        writer = messages.writeStream.outputMode(STEP["mode"]).foreachBatch(write).trigger(availableNow=True)
+        results = writer.option("checkpointLocation", self.checkpoint.url(self.directory)).start()
+        results.awaitTermination()
+        self.reporter.count_lost(results)
+
     def run(self, is_once: bool) -> None:
         # A running query keeps its snapshot of an Iceberg table, so such a query starts again for each batch.
         is_bounded = is_once or any("namespace" in lookup for lookup in STEP["lookups"].values())
@@ -207,7 +221,9 @@ class StreamQuery:
             if self.checkpoint.state.get("is_rebuilding"):
                 self.rebuild(as_messages(rows), columns_header(rows.schema))
             messages = address(as_messages(rows), self.topics.max_bytes, columns_header(rows.schema), self.checkpoint.state.get("generation_header", ""))
-            messages = messages.observe(OUTPUT, f.count_if(f.col("topic") != STEP["to"]).alias("lost"))
+            messages = with_batch_header(messages).observe(OUTPUT, f.count_if(f.col("topic") != STEP["to"]).alias("lost"))
+            if interrupted := find_interrupted_batch(self.checkpoint, self.directory):
+                self.recover(messages, *interrupted)
             results = start(messages.writeStream.outputMode(STEP["mode"]), self.directory)
             rejects = start(reduce(lambda left, right: left.union(right), [rejected_messages(name, self.read) for name in STEP["from"]]).writeStream, "rejects")
             while not (results.awaitTermination(BATCH_SECONDS) & rejects.awaitTermination(1)):
