@@ -56,6 +56,15 @@ run_capture() {
   for topic in $(kafka_user_topics | grep "^$KIND-"); do kcat -b "$KAFKA" -Ceq -t "$topic" -f '%t %k %s\n'; done >messages
   ! grep private messages || fail "$KIND: a private value is published"
 }
+# assert_refused TABLES [RULES]: the check must fail, and a first run must publish nothing.
+assert_refused() {
+  document "$@"
+  expect 1 db-capture check --pipeline pipeline.yaml
+  assert_records 'any(.check == "first-run" and .status == "fail")'
+  expect 2 db-capture run --pipeline pipeline.yaml --until now
+  assert_stderr 'matches no table, so the one that it means would be published'
+  ! kafka_user_topics | grep "^$KIND-" || fail "$KIND: a refused run has created a topic"
+}
 assert_published() { grep -q "^$KIND-$1 .*$2" messages || fail "$KIND: $1 lacks $2"; }
 
 postgres_do "$WORK/pg" -c 'GRANT CREATE ON DATABASE postgres TO app'
@@ -71,11 +80,16 @@ for kind in postgres mysql sqlite; do
   for entry in Bonuses bonsues bonus other.bonuses '[bonuses]' ' bonuses' 'BON*' 'bon%' '*.bonuses' "${SCHEMA^^}.BONUSES"; do
     assert_check 'items log_7 users' bonuses 1 "'*', '!$entry'"
   done
-  for entry in items_old 'items_*' log_8 'archive.*' '*.*'; do assert_check 'bonuses items log_7 users' '' 1 "'*', '!$entry'"; done
+  for entry in 'items_*' 'payroll*' 'archive.*' '*.*'; do assert_check 'bonuses items log_7 users' '' 1 "'*', '!$entry'"; done
   for entry in 'log_.*' 'logs_[0-9]'; do assert_check 'bonuses items users' log_7 1 "'*', '!$entry'"; done
   assert_check 'bonuses items log_7 users' '' 1 "'*', '!Bonuses', bonuses"
   assert_check 'items log_7' 'Users itmes' 1 "$SCHEMA.items, 'log_[0-9]', itmes, Users, 'x*'"
   proved "$kind: an exclusion matches with a schema, quotes and classes, and one that matches nothing stops only what it may mean"
+
+  for entry in items_old log_8 payroll; do assert_refused "'*', '!$entry'"; done
+  assert_refused "'*'" 'payroll: {clean: [{drop: [sum]}]}'
+  assert_check items '' 1 "items, '!payroll'"
+  proved "$kind: a hidden name that resembles no table stops the first run, if a pattern selects any"
 
   MASK='{columns: [id, age, iban], clean: [{mask: {iban: 0}}]}'
   assert_check users '' 0 "'u*'" "users: $MASK"
@@ -92,16 +106,16 @@ for kind in postgres mysql sqlite; do
   proved "$kind: the check lists each column, and fails for rules that would miss theirs"
 
   RULES="$SCHEMA.users: {clean: [{range: {age: '0..150'}}, {drop: [phone, iban]}]}"
-  document "'*', '!$SCHEMA.bonuses', '!Log_[0-9]', '!later'" "$RULES"
+  document "'*', '!$SCHEMA.bonuses', '!Log_[0-9]', '!later*'" "$RULES"
   run_capture log_7
-  assert_stderr '.!later. in .tables. matches no table'
+  assert_stderr '.!later\*. in .tables. matches no table'
   assert_published items open && assert_published users '"age":9' && assert_published users.reject '"age":200'
   sql "ALTER TABLE bonuses RENAME TO extras; ALTER TABLE users RENAME COLUMN phone TO mobile;
     CREATE TABLE later (n int PRIMARY KEY, note text); INSERT INTO later VALUES (1, 'private'); CREATE TABLE fresh (n int PRIMARY KEY); INSERT INTO fresh VALUES (5)"
   run_capture extras log_7 users && assert_published fresh '"n":5'
   expect 0 db-capture resnapshot --pipeline pipeline.yaml --table users
   run_capture extras log_7 users
-  document "'*', '!extras', '!log_7', '!later'" "${RULES/phone/mobile}"
+  document "'*', '!extras', '!log_7', '!later', '!absent'" "${RULES/phone/mobile}"
   run_capture
   sql 'ALTER TABLE users RENAME TO people'
   run_capture people "$SCHEMA.users"

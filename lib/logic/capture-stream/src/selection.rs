@@ -1,7 +1,8 @@
 //! Compares the `tables` and `rules` of a capture with the relations of its database.
 //!
 //! An entry matches a relation by its listed name, with its schema, or in quotes. Any other likeness is a guess, which
-//! never publishes a table, and withholds one if the entry was to hide something.
+//! never publishes a table, and withholds one if the entry was to hide something. If there is no guess, any table may be
+//! meant, so the first run is refused.
 
 use std::collections::BTreeMap;
 
@@ -38,6 +39,8 @@ pub struct Selection<'a> {
     pub tables: BTreeMap<String, Decision<'a>>,
     /// The patterns and exclusions that match nothing.
     pub unmatched: Vec<Problem>,
+    /// The reason why a first run must not start: a name was to hide something, and no table resembles it.
+    pub refusal: Option<Problem>,
     /// What the next comparison needs to recognize a renamed table.
     pub hidden: Vec<HiddenTable>,
 }
@@ -45,7 +48,7 @@ pub struct Selection<'a> {
 impl<'a> Selection<'a> {
     /// Returns the selection before any comparison.
     pub fn empty(capture: &'a Capture) -> Self {
-        Self { capture, tables: BTreeMap::new(), unmatched: Vec::new(), hidden: Vec::new() }
+        Self { capture, tables: BTreeMap::new(), unmatched: Vec::new(), refusal: None, hidden: Vec::new() }
     }
 
     /// Selects the table of a source, which the database itself finds by its name.
@@ -143,6 +146,8 @@ struct Resolver<'a, 'r> {
     /// The relations by their listed and by their qualified names.
     by_name: BTreeMap<String, &'r Relation>,
     matches: BTreeMap<&'r str, Matches<'a>>,
+    /// The first name that was to hide something, and that no relation resembles.
+    unknown_name: Option<Problem>,
     selection: Selection<'a>,
 }
 
@@ -153,7 +158,13 @@ impl<'a, 'r> Resolver<'a, 'r> {
             .map(|relation| (format!("{}.{}", relation.schema, relation.local_name), relation));
         let by_name =
             qualified.chain(relations.iter().map(|relation| (relation.name.clone(), relation))).collect();
-        Self { relations, by_name, matches: BTreeMap::new(), selection: Selection::empty(capture) }
+        Self {
+            relations,
+            by_name,
+            matches: BTreeMap::new(),
+            unknown_name: None,
+            selection: Selection::empty(capture),
+        }
     }
 
     fn matches_of(&mut self, relation: &'r Relation) -> &mut Matches<'a> {
@@ -162,6 +173,16 @@ impl<'a, 'r> Resolver<'a, 'r> {
 
     fn find_name(&self, entry: &str) -> Option<&'r Relation> {
         self.by_name.get(entry).or_else(|| self.by_name.get(&unquote(entry))).copied()
+    }
+
+    fn is_name_of(&self, entry: &str, table: &str) -> bool {
+        self.find_name(entry).is_some_and(|relation| relation.name == table)
+    }
+
+    /// Whether `tables` or `rules` has a table's name, and not only a pattern that matches it.
+    fn is_named(&self, table: &str) -> bool {
+        let capture = self.selection.capture;
+        capture.tables.iter().chain(capture.rules.keys()).any(|entry| self.is_name_of(entry, table))
     }
 
     /// Returns the relations that an entry matches as a name, or else as a pattern.
@@ -229,6 +250,11 @@ impl<'a, 'r> Resolver<'a, 'r> {
         }
         if wildcard::is_pattern(pattern) {
             meant.extend(self.relations.iter().filter(|relation| nearly_matches(pattern, relation)));
+        } else if excluded.is_empty() && meant.is_empty() {
+            self.unknown_name.get_or_insert(Problem::new(
+                format!("`{entry}` in `tables` matches no table, so the one that it means would be published"),
+                format!("correct or remove it; for a table that is created later, write a pattern such as `{entry}*`"),
+            ));
         }
 
         for relation in excluded {
@@ -244,16 +270,14 @@ impl<'a, 'r> Resolver<'a, 'r> {
     /// Withholds a relation that an exclusion or an entry of `rules` may mean, unless the document has decided it by
     /// name. Returns whether it is withheld.
     fn doubt(&mut self, relation: &'r Relation, entry: &str, reason: &str) -> bool {
-        let capture = self.selection.capture;
         let name = &relation.name;
-        let is_named_in = |entry: &String| self.find_name(entry).is_some_and(|named| named.name == *name);
         let (is_decided, fix) = if entry.starts_with('!') {
-            let is_decided = capture.tables.iter().chain(capture.rules.keys()).any(is_named_in);
-            (is_decided, format!("in `tables`, write `!{name}` to leave it out, or `{name}` to publish it"))
+            let fix = format!("in `tables`, write `!{name}` to leave it out, or `{name}` to publish it");
+            (self.is_named(name), fix)
         } else {
             let fix =
                 format!("give {name} an entry in `rules`, which may be empty, or exclude it from `tables`");
-            (capture.rules.keys().any(is_named_in), fix)
+            (self.selection.capture.rules.keys().any(|entry| self.is_name_of(entry, name)), fix)
         };
         if !is_decided {
             self.matches_of(relation).doubt.get_or_insert_with(|| Problem::new(reason, fix));
@@ -265,14 +289,8 @@ impl<'a, 'r> Resolver<'a, 'r> {
     fn assign_rules(&mut self, entry: &'a str, rules: &'a TableRules) {
         let Some(relation) = self.find_name(entry) else {
             self.report_missing(entry);
-            for relation in
-                if rules.hides_anything() { find_meant(entry, self.relations) } else { Vec::new() }
-            {
-                self.doubt(
-                    relation,
-                    entry,
-                    &format!("`{entry}` in `rules` matches no table, but may mean this one"),
-                );
+            if rules.hides_anything() {
+                self.doubt_tables_meant_by_rules(entry);
             }
             return;
         };
@@ -286,6 +304,26 @@ impl<'a, 'r> Resolver<'a, 'r> {
         if let Some((other, _)) = matches.rules.replace((entry, rules)) {
             let reason = format!("`rules` has it twice, as `{other}` and as `{entry}`");
             matches.doubt = Some(Problem::new(reason, "join these entries"));
+        }
+    }
+
+    fn doubt_tables_meant_by_rules(&mut self, entry: &str) {
+        let meant = find_meant(entry, self.relations);
+        if meant.is_empty() {
+            self.unknown_name.get_or_insert(Problem::new(
+                format!(
+                    "`{entry}` in `rules` matches no table, so the one that it means would be published whole"
+                ),
+                "correct that name, or remove the entry until its table exists",
+            ));
+        }
+
+        for relation in meant {
+            self.doubt(
+                relation,
+                entry,
+                &format!("`{entry}` in `rules` matches no table, but may mean this one"),
+            );
         }
     }
 
@@ -436,6 +474,14 @@ impl<'a, 'r> Resolver<'a, 'r> {
             self.selection.tables.insert(relation.name.clone(), decision);
         }
 
+        if self.unknown_name.is_some() && self.publishes_by_pattern() {
+            self.selection.refusal = self.unknown_name.take();
+        }
         self.selection
+    }
+
+    fn publishes_by_pattern(&self) -> bool {
+        let mut tables = self.selection.tables.iter();
+        tables.any(|(name, decision)| matches!(decision, Decision::Publish(_)) && !self.is_named(name))
     }
 }

@@ -21,6 +21,8 @@ const ACCESS: Rule =
 const TABLE: Rule =
     Rule::new(TOOL, "table", Severity::High, "a table must be published as the document says");
 const ENTRY: Rule = Rule::new(TOOL, "entry", Severity::Medium, "a name that matches nothing has no effect");
+const FIRST_RUN: Rule =
+    Rule::new(TOOL, "first-run", Severity::High, "a table that the document hides by its name must exist");
 const SNAPSHOTS: Rule = Rule::new(
     TOOL,
     "snapshots-only",
@@ -47,7 +49,10 @@ pub(crate) fn run(
 
     let access = ACCESS.finding(&capture.name, Status::Pass);
     let entries = selection.unmatched.iter().map(|entry| finding(&ENTRY, &capture.name, Status::Warn, entry));
-    let mut has_passed = out.emit_findings(std::iter::once(access).chain(entries))? == Answer::Yes;
+    let refusal =
+        selection.refusal.iter().map(|problem| finding(&FIRST_RUN, &capture.name, Status::Fail, problem));
+    let mut has_passed =
+        out.emit_findings(std::iter::once(access).chain(entries).chain(refusal))? == Answer::Yes;
     for (name, decision) in &selection.tables {
         let target = format!("{}/{name}", capture.name);
         let findings = match decision {

@@ -48,6 +48,10 @@
 //! changes. One that matches nothing gets a warning. If it was to hide something, the tables that it may mean are stopped;
 //! bareplane-pipeline(5) has the details.
 //!
+//! If the name of an exclusion, or of `rules` that hide something, resembles no table, it may mean any that a pattern selects.
+//! The first run then publishes nothing, and ends with status 2; `check` fails with the finding `first-run`. To exclude a
+//! table that is created later, write a pattern, such as `!payroll*`.
+//!
 //! `check` prints a finding `table` for each table, with the columns that are published, masked, hashed or left out. It fails
 //! for a table that would be stopped. A finding `entry` warns of a name or pattern that matches nothing. `check` does not read
 //! the state in Kafka, so only `run` recognizes a renamed table or column.

@@ -52,6 +52,13 @@ impl Run<'_> {
         let relations = self.source.relations().context(&self.source.context)?;
         self.select(relations);
 
+        // After the first run, a new table waits for approval, and a renamed one is recognized.
+        if self.broker.state().tables.is_empty()
+            && let Some(refusal) = &self.selection.refusal
+        {
+            return Err(refusal.to_error("selecting the tables"));
+        }
+
         for (name, state) in self.broker.state().tables.clone() {
             let mut table = self.new_table(&name, state.clone())?;
             table.saved = Some(state);
