@@ -41,19 +41,26 @@ pub(crate) fn translate_rules(source: &pipeline::Source) -> Result<Vec<Vec<LineO
     source.clean.iter().map(translate).collect()
 }
 
-/// Returns the names in `drop` and `discard` that `columns` does not confirm. Their regexes may match nothing.
-pub(crate) fn unconfirmed_names(source: &pipeline::Source) -> Vec<String> {
-    let mut columns = if source.columns.is_empty() { None } else { Some(source.columns.clone()) };
-    let mut unconfirmed = Vec::new();
+/// Fails for a name in `drop` or `discard` that is none of the listed columns, since its regex would hide nothing.
+/// A name such as `/card` may be added later.
+pub(crate) fn check_hidden_names(source: &pipeline::Source) -> Result<(), String> {
+    let mut columns = Some(source.columns.clone());
     for rule in &source.clean {
-        let names = rule.fields().into_iter().map(|path| path.top_level_name().to_owned());
-        unconfirmed.extend(
-            names.filter(|name| is_hiding(rule) && !columns.iter().flatten().any(|column| column == name)),
-        );
+        for path in rule.fields() {
+            let name = path.top_level_name();
+            let is_column = columns.iter().flatten().any(|column| column == name);
+            if is_hiding(rule) && !is_column && !path.is_rare() {
+                return Err(format!(
+                    "`{}` names {name}, which is none of its `columns`; correct or remove that name",
+                    rule.name()
+                ));
+            }
+        }
+
         // Only the effect of the rule on `columns` is needed.
-        _ = translate_rule(rule, &mut columns);
+        translate_rule(rule, &mut columns)?;
     }
-    unconfirmed
+    Ok(())
 }
 
 fn is_hiding(rule: &Rule) -> bool {
@@ -256,15 +263,16 @@ mod tests {
     #[test]
     fn a_name_that_hides_something_is_compared_with_the_listed_columns() {
         assert!(translate("drop: [Pin]", &["id", "pin"]).unwrap_err().contains("another case"));
-        let unconfirmed = |columns: &str| {
+        let check = |columns: &str| {
             let document = pipeline::parse(&format!(
                 "{{version: 1, name: a, databases: {{d: {{url: 'sqlite:d'}}}}, topics: {{V: {{}}}}, sources: [{{name: s, from: d,
                   table: t, to: V, columns: [{columns}], clean: [{{discard: {{kind: [x]}}}}, {{drop: [pin]}}, {{require: [n]}}]}}]}}"
             ));
-            unconfirmed_names(&document.unwrap().sources[0])
+            check_hidden_names(&document.unwrap().sources[0])
         };
-        assert_eq!(unconfirmed(""), ["kind", "pin"]);
-        assert_eq!(unconfirmed("kind, pin_code"), ["pin"]);
+        assert_eq!(check("kind, pin"), Ok(()));
+        assert!(check("kind, pin_code").unwrap_err().contains("`drop` names pin"));
+        assert!(check("sort, pin").unwrap_err().contains("`discard` names kind"));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use pipeline::{Pipeline, SecretRef, Source};
 use serde_json::json;
 
 use crate::RenderArgs;
-use crate::clean::{translate_rules, unconfirmed_names};
+use crate::clean::translate_rules;
 
 pub(crate) const KEY_DESCRIPTION: &str = "The key of a hash rule";
 
@@ -30,16 +30,7 @@ impl CleanCommand {
         }
 
         let reason =
-            translate_rules(source).err().or(schema.as_ref().map(|_| "its topic has a schema".to_owned()));
-        let Some(reason) = reason else {
-            for name in unconfirmed_names(source) {
-                cli::warn_with_hint(
-                    format!("{}: NiFi hides nothing unless a column is named exactly {name}", source.name),
-                    "list that column in the source's `columns`, or use --record-clean",
-                );
-            }
-            return None;
-        };
+            translate_rules(source).err().or(schema.as_ref().map(|_| "its topic has a schema".to_owned()))?;
 
         cli::info(format!("{} needs record-clean on NiFi's PATH; {reason}", source.name));
         let mut command = Self { argv: vec!["record-clean".to_owned()], environment: Vec::new() };

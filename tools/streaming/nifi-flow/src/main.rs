@@ -73,6 +73,7 @@
 //!
 //! NiFi supports `require`, `drop`, `default`, `one_of` and `discard`, and, if the source lists its
 //! `columns`, `keep` and `rename`. A source whose rules hide anything must list its `columns`, or `keep` some, so that no new one is published.
+//! A name in `drop` or `discard` must be one of them.
 //!
 //! For a source with any other rule, or with a check before a `drop` or `keep`, the flow runs record-clean(1), which must be on
 //! NiFi's PATH. Rejected rows are then its reject records, without the hidden columns. The rules are in the flow, and the key of `hash`, which must be

@@ -12,7 +12,7 @@ use pipeline::{Pipeline, Source, TableRules};
 use self::publish::Target;
 use self::reader::Table;
 use crate::RenderArgs;
-use crate::clean::{LineOperation, translate_rules};
+use crate::clean::{LineOperation, check_hidden_names, translate_rules};
 use crate::clean_command::CleanCommand;
 use crate::connection::Connection;
 
@@ -163,6 +163,10 @@ pub(crate) fn add_processors(
     let kind = Connection::new(pipeline, &source.from)?.kind;
     let table = Table { pipeline, source, kind, pool_id, record_writer_id: &services.record_writer };
     let command = CleanCommand::for_source(pipeline, source, options);
+    if command.is_none() {
+        check_hidden_names(source)?;
+    }
+
     let key = pipeline.topics[&source.to].key.first().map(String::as_str);
     let stream = format!("{}.{}", pipeline.name, source.name);
     let target = Target::new(pipeline, source.to.clone(), &services.kafka, &stream);
