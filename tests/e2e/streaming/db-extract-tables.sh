@@ -96,8 +96,17 @@ for kind in lite pg my; do
   assert_records 'map(.id) == [63]'
   $kind "DELETE FROM items"
   fill again 1 5
+  expect 2 new_rows
+  assert_stderr "table_replaced: .*filled again"
+  assert_new_rows '[range(1; 6)]' --resnapshot
+  $kind "UPDATE items SET name = 'edited'"
   expect 0 new_rows
   assert_stderr "were changed or replaced, and are not read again"
+  $kind "CREATE TABLE backup(id integer PRIMARY KEY, name text, note text); INSERT INTO backup SELECT * FROM items WHERE id < 5;
+    DROP TABLE items; ALTER TABLE backup RENAME TO items"
+  fill restored 5 6
+  expect 2 new_rows
+  assert_stderr "table_replaced: .*restored"
 done
 kind=lite
 rm a.db lite.state

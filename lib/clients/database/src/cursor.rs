@@ -11,10 +11,10 @@ pub(crate) mod horizon;
 
 use std::time::{Duration, SystemTime};
 
-use streaming_records::{Checkpoint, RowDigest, SourceColumns};
+use streaming_records::{Checkpoint, RowDigest, SourceColumns, TableSample};
 
 use self::horizon::{Limit, Visibility};
-use crate::sample::{self, TableMatch};
+use crate::sample::{self, SamplePair, TableMatch};
 use crate::{Batch, Error, Overlap, ReadOptions, Reader, Result, Scalar, Url, Warning, schema};
 
 /// How a table is read by a cursor.
@@ -95,7 +95,7 @@ impl CursorReader {
             opened.check_schema()?;
         }
 
-        opened.check_table(options.accept_gaps)?;
+        opened.check_table(options)?;
         opened.describe_table(options.keeps_digest);
         Ok(opened)
     }
@@ -117,33 +117,69 @@ impl CursorReader {
     }
 
     /// Fails if the table is not the one that the position belongs to, unless gaps are accepted.
-    fn check_table(&mut self, accept_gaps: bool) -> Result<()> {
+    fn check_table(&mut self, options: &CursorOptions) -> Result<()> {
         if !self.reader.is_ordered() {
             return Err(Error::invalid("no unique columns: an interrupted read could not continue")
                 .with_code("no_order"));
         }
 
         let current = self.reader.sample(self.checkpoint.position.is_some())?;
-        let table_match = match &self.checkpoint.sample {
-            Some(stored) => {
-                sample::compare_samples((stored, &self.checkpoint.columns), (&current, self.reader.columns()))
-            }
-            None => TableMatch::Same,
+        if let Some(stored) = self.checkpoint.sample.take() {
+            self.compare_samples(&stored, &current, options)?;
+        }
+
+        self.checkpoint.sample = Some(current);
+        Ok(())
+    }
+
+    fn compare_samples(
+        &mut self,
+        stored: &TableSample,
+        current: &TableSample,
+        options: &CursorOptions,
+    ) -> Result<()> {
+        let samples = SamplePair::new((stored, &self.checkpoint.columns), (current, self.reader.columns()));
+        let table_match = samples.compare();
+
+        // A digest shows each change of the earlier rows, and its caller has them read again.
+        let is_rewound = !options.keeps_digest
+            && self.counter_index(options).is_some_and(|index| samples.is_counter_rewound(index));
+
+        let replacement = if table_match == TableMatch::Replaced {
+            Some("the table was created again with other rows")
+        } else if is_rewound {
+            Some("the table seems to be restored or filled again, and to give its keys to other rows")
+        } else {
+            None
         };
-        if table_match == TableMatch::Replaced && !accept_gaps {
-            let message = "the table was created again with other rows: those up to the state's position would be skipped";
+        if let Some(replacement) = replacement
+            && !options.accept_gaps
+        {
+            let message = format!("{replacement}: those up to the state's position would be skipped");
             return Err(Error::invalid(message).with_code("table_replaced"));
         }
 
-        if table_match != TableMatch::Same {
+        if is_rewound || table_match != TableMatch::Same {
             self.warnings.push(Warning::new(
                 "rows up to the state's position were changed or replaced, and are not read again",
                 "a new snapshot reads all rows again",
             ));
         }
-
-        self.checkpoint.sample = Some(current);
         Ok(())
+    }
+
+    /// Returns the place of the cursor among the columns, if it is the table's key and an integer. With an overlap, it
+    /// is a time.
+    fn counter_index(&self, options: &CursorOptions) -> Option<usize> {
+        let [key] = &self.reader.source_columns().key[..] else { return None };
+        let Some([last_value]) = self.checkpoint.position.as_deref() else { return None };
+
+        let is_counter =
+            options.read.cursor == [key.as_str()] && last_value.is_i64() && options.overlap_ms == 0;
+        if !is_counter {
+            return None;
+        }
+        self.reader.column_names().position(|name| name == key)
     }
 
     /// Stores the table's current columns and key in the checkpoint. Starts its digest if the read begins at the first
@@ -379,6 +415,62 @@ mod tests {
         table.read_after("INSERT INTO t VALUES (6, NULL)");
         assert!(!table.has_changed_after(""));
         assert!(table.has_changed_after("DELETE FROM t WHERE id = 1"));
+    }
+
+    /// Returns SQL that inserts the rows with these keys.
+    fn fill(first: u32, last: u32, text: &str) -> String {
+        format!(
+            "WITH n(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM n WHERE i < {last})
+            INSERT INTO t SELECT i, '{text}' || i FROM n;"
+        )
+    }
+
+    /// Reads 100 rows, and reads again after each step. Returns the error code of the read after the last step.
+    fn error_after(steps: &[&str]) -> Option<&'static str> {
+        let mut table = Fixture::new("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)", &["id"]);
+        table.options.keeps_digest = false;
+        table.read_after(&fill(1, 100, "old"));
+
+        let (last_step, earlier_steps) = steps.split_last().unwrap();
+        for step in earlier_steps {
+            table.read_after(step);
+        }
+        table.writer.execute_batch(last_step).unwrap();
+        let error = CursorReader::open(&table.url, None, &table.options, table.checkpoint.clone()).err()?;
+        Some(error.code.unwrap())
+    }
+
+    /// Changes the storage ID, as a restore does.
+    const REBUILD: &str = "CREATE INDEX by_value ON t(v);";
+    const DELETE_LAST: &str = "DELETE FROM t WHERE id > 97;";
+
+    #[test]
+    fn a_table_that_gives_its_keys_to_other_rows_is_refused() {
+        let cases: [&[&str]; 5] = [
+            &[&format!("{REBUILD}{DELETE_LAST}")],
+            &[&format!("{REBUILD}{DELETE_LAST}{}", fill(98, 120, "new"))],
+            &[DELETE_LAST, &fill(98, 98, "new")],
+            &["DELETE FROM t", &fill(1, 120, "new")],
+            &[&format!("DELETE FROM t; {}", fill(1, 40, "new"))],
+        ];
+        for steps in cases {
+            assert_eq!(error_after(steps), Some("table_replaced"), "{steps:?}");
+        }
+    }
+
+    #[test]
+    fn edits_deletes_and_rebuilds_are_no_replacement() {
+        let cases: [&[&str]; 6] = [
+            &[&format!("{REBUILD} DELETE FROM t WHERE id < 60")],
+            &["UPDATE t SET v = 'edited'"],
+            &["DELETE FROM t WHERE id < 60; UPDATE t SET v = 'edited'"],
+            &["DELETE FROM t WHERE id NOT IN (40, 50)"],
+            &[DELETE_LAST, &fill(101, 103, "new"), REBUILD],
+            &["DELETE FROM t", &fill(101, 103, "new"), ""],
+        ];
+        for steps in cases {
+            assert_eq!(error_after(steps), None, "{steps:?}");
+        }
     }
 
     #[test]

@@ -3,6 +3,9 @@
 //! Storage IDs alone cannot tell: a rebuild, a restore or a copied file changes them and keeps the rows, and
 //! `SQLite` has no table ID. So the state also has hashes of the first and last rows up to the cursor. Both ends
 //! are kept, because retention removes the first rows and updates change the last.
+//!
+//! A time goes on after a restore, but a counter goes back with its table, and gives its numbers to other rows. So a
+//! cursor on an integer key gets a stricter comparison.
 
 use sha2::{Digest, Sha256};
 use streaming_records::TableSample;
@@ -27,35 +30,104 @@ pub(crate) enum TableMatch {
     Replaced,
 }
 
-/// Compares two samples, each with its columns as `NAME TYPE`. Only the columns that both have count.
-pub(crate) fn compare_samples(
-    (stored, stored_columns): (&TableSample, &[String]),
-    (current, current_columns): (&TableSample, &[String]),
-) -> TableMatch {
-    let Some(last_row) = current.last.first() else { return TableMatch::Same };
-    let common_columns: Vec<_> = (current_columns.iter().enumerate().take(MAX_COLUMNS))
-        .filter_map(|(index, column)| {
-            Some((stored_columns.iter().take(MAX_COLUMNS).position(|stored| stored == column)?, index))
-        })
-        .collect();
-    let is_known = |row: &String| {
-        stored.first.iter().chain(&stored.last).any(|stored_row| {
-            common_columns.iter().all(|(old, new)| column_hash(stored_row, *old) == column_hash(row, *new))
-        })
-    };
+/// The sample of an earlier run and the current one. Only the columns that both have count.
+pub(crate) struct SamplePair<'a> {
+    stored: &'a TableSample,
+    current: &'a TableSample,
+    /// The indices of each common column, in a stored row and in a current one.
+    common_columns: Vec<(usize, usize)>,
+}
 
-    // The known and the compared rows of each end.
-    let counts = [&current.first, &current.last].map(|rows| {
-        (rows.iter().take(COMPARED_ROWS).filter(|row| is_known(row)).count(), rows.len().min(COMPARED_ROWS))
-    });
-    let has_differences = if stored.storage == current.storage {
-        counts.iter().all(|(known, _)| *known == 0)
-    } else if counts.iter().any(|(known, compared)| known * 2 > *compared) {
-        !is_known(last_row)
-    } else {
-        return TableMatch::Replaced;
-    };
-    if has_differences { TableMatch::RowsDiffer } else { TableMatch::Same }
+impl<'a> SamplePair<'a> {
+    /// Takes each sample with its columns as `NAME TYPE`.
+    pub(crate) fn new(
+        (stored, stored_columns): (&'a TableSample, &[String]),
+        (current, current_columns): (&'a TableSample, &[String]),
+    ) -> Self {
+        let mut common_columns = Vec::new();
+        for (index, column) in current_columns.iter().enumerate().take(MAX_COLUMNS) {
+            if let Some(stored_index) =
+                stored_columns.iter().take(MAX_COLUMNS).position(|stored| stored == column)
+            {
+                common_columns.push((stored_index, index));
+            }
+        }
+        Self { stored, current, common_columns }
+    }
+
+    pub(crate) fn compare(&self) -> TableMatch {
+        let Some(last_row) = self.current.last.first() else { return TableMatch::Same };
+
+        // The known and the compared rows of each end.
+        let counts = [&self.current.first, &self.current.last].map(|rows| {
+            let known = rows.iter().take(COMPARED_ROWS).filter(|row| self.is_known(row));
+            (known.count(), rows.len().min(COMPARED_ROWS))
+        });
+        let has_differences = if self.stored.storage == self.current.storage {
+            counts.iter().all(|(known, _)| *known == 0)
+        } else if counts.iter().any(|(known, compared)| known * 2 > *compared) {
+            !self.is_known(last_row)
+        } else {
+            return TableMatch::Replaced;
+        };
+        if has_differences { TableMatch::RowsDiffer } else { TableMatch::Same }
+    }
+
+    /// Whether the counter behind an integer key has gone back. `key_index` is the key's place in a current row.
+    pub(crate) fn is_counter_rewound(&self, key_index: usize) -> bool {
+        // A sample that is not full has all rows up to the position.
+        if self.stored.first.len() < SAMPLE_ROWS && self.current.first.len() > self.stored.first.len() {
+            return true;
+        }
+
+        let (Some(stored_last), Some(current_last)) = (self.stored.last.first(), self.current.last.first())
+        else {
+            return false;
+        };
+        if self.is_same_row(stored_last, current_last) {
+            return false;
+        }
+        if self.stored.storage != self.current.storage {
+            return true;
+        }
+
+        // Without the key, different rows may look the same.
+        let Some(key) = self.common_columns.iter().find(|(_, index)| *index == key_index) else {
+            return false;
+        };
+        let has_rows_after_last = self.current.last.iter().any(|row| self.is_same_row(stored_last, row));
+        has_rows_after_last || self.is_filled_again(*key)
+    }
+
+    /// Whether the first key has another row, and all the last keys are gone. Ordinary use does the opposite: it deletes
+    /// old rows, and edits new ones.
+    fn is_filled_again(&self, key: (usize, usize)) -> bool {
+        let (Some(stored_first), Some(current_first), Some(current_last)) =
+            (self.stored.first.first(), self.current.first.first(), self.current.last.first())
+        else {
+            return false;
+        };
+
+        let has_first_key = has_same_value(stored_first, current_first, key);
+        let has_a_last_key = self.stored.last.iter().any(|row| has_same_value(row, current_last, key));
+        has_first_key && !has_a_last_key && self.compare() == TableMatch::RowsDiffer
+    }
+
+    fn is_known(&self, row: &str) -> bool {
+        self.stored.first.iter().chain(&self.stored.last).any(|stored_row| self.is_same_row(stored_row, row))
+    }
+
+    fn is_same_row(&self, stored_row: &str, current_row: &str) -> bool {
+        self.common_columns.iter().all(|column| has_same_value(stored_row, current_row, *column))
+    }
+}
+
+fn has_same_value(
+    stored_row: &str,
+    current_row: &str,
+    (stored_index, current_index): (usize, usize),
+) -> bool {
+    column_hash(stored_row, stored_index) == column_hash(current_row, current_index)
 }
 
 /// Adds rows that were read after those of the sample.
@@ -111,7 +183,7 @@ mod tests {
         let stored = sample("a", (1..=100).map(|id| (id, "old")));
         let compare = |storage, ids: std::ops::Range<u32>, first_changed| {
             let current = sample(storage, ids.map(|id| (id, if id < first_changed { "old" } else { "new" })));
-            compare_samples((&stored, &columns), (&current, &columns))
+            SamplePair::new((&stored, &columns), (&current, &columns)).compare()
         };
         assert_eq!(compare("b", 1..101, 101), Same, "rebuilt");
         assert_eq!(compare("b", 60..101, 101), Same, "rebuilt after retention");
@@ -133,7 +205,7 @@ mod tests {
         for (name, expected) in [("old", Same), ("new", Replaced)] {
             let mut current = TableSample { storage: "b".into(), ..TableSample::default() };
             extend_sample(&mut current, format!("{{\"note\":null,\"name\":\"{name}\"}}\n").as_bytes());
-            assert_eq!(compare_samples((&stored, &stored_columns), (&current, &columns)), expected);
+            assert_eq!(SamplePair::new((&stored, &stored_columns), (&current, &columns)).compare(), expected);
         }
     }
 }

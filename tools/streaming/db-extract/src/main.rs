@@ -218,7 +218,17 @@
 //! # Replaced tables
 //! With a cursor, or an interrupted snapshot, each run compares the table's storage IDs and its first and last
 //! rows up to the position with those in the state. A table or `SQLite` file that was made again with other rows
-//! ends the run with `table_replaced`. A copy or a rebuild continues. If it is unclear, you get a message.
+//! ends the run with `table_replaced`. A copy or a rebuild continues.
+//!
+//! A restore or a reload also sets a counter back, so that new rows get keys which the cursor has passed. A cursor on an
+//! integer key therefore also ends with `table_replaced` in these cases:
+//!
+//! - the storage IDs have changed, and the last row that was read is gone or differs
+//! - rows have appeared up to the position, after the table was emptied or lost its last rows
+//! - the table starts with the same key and other rows, and the last sixteen keys are gone
+//!
+//! Rows that get other values under the same keys count as edited, and a cursor on the key reads no edits. You get a
+//! message if that concerns both ends of the table.
 //!
 //! - PostgreSQL, change capture: a renamed table is followed. A new table of the same name is `schema_changed`;
 //!   `--accept-schema` then acts as `--resnapshot`. If the table was out of the publication, or the publication
