@@ -6,7 +6,7 @@ use std::rc::Rc;
 use foldhash::{HashMap, HashMapExt, HashSet};
 use message::change::{Op, Position, json_text};
 
-use crate::version::{Age, Copied};
+use crate::version::{Age, Copied, RowDigest};
 use crate::{Line, NewRow, State, Stored, Version, Write};
 
 #[derive(Debug)]
@@ -95,6 +95,8 @@ pub(crate) enum Outcome {
     MissedValue(String),
     /// The change is older than its key only because it comes from the log of another server.
     OtherLog,
+    /// The delete concerns one of two rows with the same key, and the other may be overwritten already.
+    LacksOtherRow,
 }
 
 #[derive(Clone)]
@@ -176,6 +178,8 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
 
         let old_key =
             if change.old_key_removal == OldKeyRemoval::Unpaired { None } else { change.old_key.as_ref() };
+        // Only the delete of Debezium's key change tells which of two rows has left.
+        let old_key = old_key.filter(|key| change.op != Op::Insert || !self.has_second_row(key, change));
         if let Some(old_key) = old_key.filter(|key| self.age(change, key) >= Age::Tie) {
             let entry = self.entry(old_key);
             let copied = if is_applied { entry.copied_by(change) } else { None };
@@ -197,7 +201,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         };
 
         let entry = self.entry(&change.key);
-        if entry.delete_one_of_two(change) {
+        if let Some(outcome) = entry.delete_one_of_two(change) {
             return outcome;
         }
 
@@ -207,8 +211,12 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             && (change.op, change.kind) == (Op::Insert, Kind::Log { is_unique: false })
             && change.position.has_offset();
         let displaced = if is_second_row { Some(Box::new(entry.clone())) } else { None };
+        let has_two_rows = is_second_row || entry.second_row(change).is_some();
+        let second_row = if has_two_rows { row.as_ref().map(|row| RowDigest::new(&row.json)) } else { None };
+
         entry.set(change, &change.key, row);
         entry.version.copied = copied;
+        entry.version.second_row = second_row;
         entry.displaced = displaced;
         outcome
     }
@@ -243,6 +251,10 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
 
     fn has_row(&self, key: &K) -> bool {
         self.entries.get(key).is_some_and(|entry| !matches!(entry.row, Row::Absent))
+    }
+
+    fn has_second_row(&self, key: &K, change: &Change<K>) -> bool {
+        self.entries.get(key).is_some_and(|entry| entry.second_row(change).is_some())
     }
 
     fn entry(&mut self, key: &K) -> &mut Entry<K> {
@@ -318,26 +330,35 @@ impl<K: PartialEq> Entry<K> {
         Some(Box::new(Copied { change: source.clone(), columns: change.unchanged.clone() }))
     }
 
-    /// Applies a delete to a key that has two rows (see `displaced`), and keeps the row that the delete does not
-    /// describe. Returns false if the key has only one row, or the change is no delete in the same transaction.
-    fn delete_one_of_two(&mut self, change: &Change<K>) -> bool {
-        let (Some(displaced), Row::New(row)) = (self.displaced.take(), &self.row) else { return false };
-        let is_same_transaction =
-            self.version.change.as_ref().is_some_and(|insert| insert.is_simultaneous(&change.position));
-        if !is_same_transaction {
-            return false;
-        }
+    /// Returns the digest of the key's row, if the transaction of a change has given the key two rows.
+    fn second_row(&self, change: &Change<K>) -> Option<RowDigest> {
+        let digest = self.version.second_row?;
+        let is_same_transaction = self.version.change.as_ref()?.is_simultaneous(&change.position);
+        if is_same_transaction { Some(digest) } else { None }
+    }
 
-        let Some(deleted_row) = change.deleted_row.as_deref() else {
-            return false;
+    /// Applies a delete to a key that has two rows, and keeps the row that the delete does not describe. Returns `None`
+    /// if the key has only one row, or the change is no delete in the same transaction.
+    fn delete_one_of_two(&mut self, change: &Change<K>) -> Option<Outcome> {
+        let second_row = self.second_row(change)?;
+        let deleted_row = change.deleted_row.as_deref()?;
+        let is_first_row_deleted = match &self.row {
+            Row::New(row) => differ(&row.json, deleted_row),
+            Row::Stored => second_row.differs_from(RowDigest::new(deleted_row)),
+            Row::Absent => return None,
         };
-        if differ(&row.json, deleted_row) {
+
+        let first_row = self.displaced.take();
+        if is_first_row_deleted {
             // A replay of the delete must be older.
             self.version.change = Some(change.position.successor());
+            self.version.second_row = None;
+        } else if let Some(first_row) = first_row {
+            *self = *first_row;
         } else {
-            *self = *displaced;
+            return Some(Outcome::LacksOtherRow);
         }
-        true
+        Some(Outcome::Deleted)
     }
 
     fn set(&mut self, change: &Change<K>, key: &K, row: Option<NewRow<K>>) {
@@ -350,6 +371,7 @@ impl<K: PartialEq> Entry<K> {
         self.row = row.map_or(Row::Absent, Row::New);
         self.line = Some(change.line.clone());
         self.displaced = None;
+        self.version.second_row = None;
     }
 }
 

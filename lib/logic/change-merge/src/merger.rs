@@ -351,7 +351,12 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                     change.attempts += 1;
                     self.deferred.push(change);
                 }
-                Outcome::Superseded | Outcome::MissedValue(_) | Outcome::OtherLog => counts.superseded += 1,
+                Outcome::Superseded
+                | Outcome::MissedValue(_)
+                | Outcome::OtherLog
+                | Outcome::LacksOtherRow => {
+                    counts.superseded += 1;
+                }
             }
         }
     }
@@ -420,6 +425,10 @@ fn rejection(outcome: &Outcome) -> Option<RowError> {
             Some(RowError::field(column, "unchanged", format!("{reason}; {LONG_VALUES_ADVICE}")))
         }
         Outcome::OtherLog => Some(other_log_error()),
+        Outcome::LacksOtherRow => Some(RowError::whole_row(
+            "a transaction gave this key two rows, and the one that stays is overwritten in the target; \
+            reject this delete, then update that row in the source",
+        )),
         _ => None,
     }
 }

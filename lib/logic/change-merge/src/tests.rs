@@ -410,12 +410,54 @@ proptest! {
     }
 }
 
+/// Returns a change of Debezium. Each ten LSNs are one transaction.
+fn deferred_change(lsn: u64, op: &str, id: u64, name: &str) -> Value {
+    let side = if op == "d" { "before" } else { "after" };
+    json!({"op": op, side: {"id": id, "name": name}, "source": {"lsn": lsn, "ts_ms": 1 + lsn / 10}})
+}
+
+#[test]
+fn rows_that_swap_a_deferrable_key_survive_the_end_of_a_batch() {
+    let moved = |lsn, old_id: u64, id, name| {
+        let mut insert = deferred_change(lsn, "c", id, name);
+        insert["before"] = json!({"id": old_id});
+        insert
+    };
+    let records = [
+        deferred_change(1, "c", 1, "a"),
+        deferred_change(2, "c", 2, "b"),
+        deferred_change(10, "d", 1, "a"),
+        moved(10, 1, 2, "a"),
+        deferred_change(11, "d", 2, "b"),
+        moved(11, 2, 1, "b"),
+    ];
+    let expected = BTreeMap::from([(1, json!({"id": 1, "name": "b"})), (2, json!({"id": 2, "name": "a"}))]);
+
+    for batch_size in 1..=records.len() {
+        let mut target = Memory::loaded(&records, batch_size);
+        assert_eq!((&target.rows(), &target.rejected), (&expected, &Vec::new()), "{batch_size}");
+
+        assert!(target.load(&records, batch_size).is_ok());
+        assert_eq!((&target.rows(), &target.rejected), (&expected, &Vec::new()), "{batch_size}, replayed");
+
+        assert!(target.load(&[deferred_change(20, "d", 2, "a")], 1).is_ok());
+        assert_eq!(target.rows().len(), 1);
+    }
+}
+
+#[test]
+fn a_delete_that_needs_an_overwritten_row_of_a_deferrable_key_is_rejected() {
+    let records = [
+        deferred_change(1, "c", 1, "a"),
+        deferred_change(10, "c", 1, "twin"),
+        deferred_change(11, "d", 1, "twin"),
+    ];
+    assert_eq!(Memory::loaded(&records, 1).rejected.len(), 1);
+}
+
 #[test]
 fn debezium_may_give_two_rows_the_same_deferrable_key_inside_a_transaction() {
-    let change = |lsn: u64, op: &str, id: u64, name: &str| {
-        let side = if op == "d" { "before" } else { "after" };
-        json!({"op": op, side: {"id": id, "name": name}, "source": {"lsn": lsn, "ts_ms": 1 + lsn / 10}})
-    };
+    let change = deferred_change;
     let inserts = [change(1, "c", 1, "a"), change(2, "c", 2, "b")];
     let swap =
         [change(10, "d", 1, "a"), change(10, "c", 2, "a"), change(11, "d", 2, "b"), change(11, "c", 1, "b")];

@@ -1,23 +1,30 @@
 //! The version of a key, and the rules by which it admits a change.
 
+mod row_digest;
+
 use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
 
 use message::change::Position;
 
+pub(crate) use self::row_digest::RowDigest;
+
 /// The positions of the last change and of the last snapshot that wrote a key.
 ///
 /// The two are kept apart because a change that follows a snapshot may have a lower position: its transaction was
 /// open when the snapshot started, or the source has failed over since.
 ///
-/// The text form is stored: `CHANGE SNAPSHOT[ COPIED COLUMNS]`, with `-` for a missing position.
+/// The text form is stored: `[+SECOND_ROW ]CHANGE SNAPSHOT[ COPIED COLUMNS]`, with `-` for a missing position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Version {
     pub(crate) change: Option<Position>,
     pub(crate) snapshot: Option<Position>,
     /// Set if the last change took columns from the old row, for this key or for a new one.
     pub(crate) copied: Option<Box<Copied>>,
+    /// The digest of the key's row, if the transaction of `change` has inserted it over another one. With a deferrable
+    /// key, a delete of one of the two follows.
+    pub(crate) second_row: Option<RowDigest>,
 }
 
 /// The columns that a change omitted, and the last change that is known to have set one of them.
@@ -83,7 +90,7 @@ impl Version {
     /// Returns the version of this key after a truncate has removed its row.
     #[must_use]
     pub fn truncated(&self, position: &Position) -> Self {
-        Self { change: Some(position.clone()), snapshot: self.snapshot.clone(), copied: None }
+        Self { change: Some(position.clone()), snapshot: self.snapshot.clone(), ..Self::default() }
     }
 
     /// Raises this version so that it is at least `other`. If a truncate removes the result, it removes both.
@@ -121,6 +128,9 @@ impl fmt::Display for Optional<'_> {
 
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(digest) = self.second_row {
+            write!(f, "+{digest} ")?;
+        }
         write!(f, "{} {}", Optional(&self.change), Optional(&self.snapshot))?;
         let Some(copied) = &self.copied else { return Ok(()) };
         write!(f, " {} {}", Optional(&copied.change), serde_json::Value::from(&copied.columns[..]))
@@ -131,6 +141,11 @@ impl FromStr for Version {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
+        let (second_row, text) = match text.strip_prefix('+').and_then(|rest| rest.split_once(' ')) {
+            Some((digest, rest)) => (Some(digest.parse()?), rest),
+            None => (None, text),
+        };
+
         let position = |text: &str| (text != "-").then(|| text.parse()).transpose();
         let (change, snapshot, copied) = match text.splitn(4, ' ').collect::<Vec<_>>()[..] {
             [change, snapshot] => (change, snapshot, None),
@@ -140,7 +155,7 @@ impl FromStr for Version {
             }
             _ => return Err(()),
         };
-        Ok(Self { change: position(change)?, snapshot: position(snapshot)?, copied })
+        Ok(Self { change: position(change)?, snapshot: position(snapshot)?, copied, second_row })
     }
 }
 
@@ -150,7 +165,7 @@ mod tests {
 
     #[test]
     fn stored_versions_stay_readable() {
-        for text in ["- -", "1a.2/5/0/7 10.0///", r#"1a.2/5// - 10.1/4// ["a b","c"]"#] {
+        for text in ["- -", "1a.2/5/0/7 10.0///", r#"1a.2/5// - 10.1/4// ["a b","c"]"#, "+1f.c0 1a.2/5// -"] {
             assert_eq!(text.parse::<Version>().unwrap().to_string(), text);
         }
         assert_eq!("-".parse::<Version>(), Err(()));
