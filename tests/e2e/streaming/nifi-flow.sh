@@ -160,6 +160,37 @@ apply_and_run late
 [ "$(rows Z | jq -j .id)" = 111122223333 ] || fail "after the overlap, the topic has $(rows Z)"
 proved "with an overlap, a row that commits late is read once"
 
+postgres_do pg -c "SET ROLE app; CREATE TABLE words(id int PRIMARY KEY, code char(3) COLLATE \"C\", raw text COLLATE \"C\");
+  INSERT INTO words VALUES (1, 'abc', 'x'), (2, 'def', 'y')"
+mariadb_do maria shop -e "CREATE TABLE words(id int PRIMARY KEY, code varchar(3) COLLATE utf8mb4_general_ci, raw text COLLATE utf8mb4_bin);
+  INSERT INTO words VALUES (1, 'abc', 'x'), (2, 'def', 'y')"
+CURSOR='mode: incremental, cursor: [id], never_edited: true, never_deleted: true, safe_because: one writer'
+{
+  document words unused '' '' | sed '/^topics/,$d'
+  echo 'topics: {pg-all: {}, pg-new: {key: [id]}, my-all: {}, my-new: {key: [id]}, codes: {key: [code]}}'
+  echo "sources:
+  - {name: pg-all, engine: nifi, from: A, table: public.words, to: pg-all}
+  - {name: pg-new, engine: nifi, from: A, table: words, columns: [id, raw], to: pg-new, $CURSOR}
+  - {name: my-all, engine: nifi, from: M, table: shop.words, columns: [id, code], to: my-all}
+  - {name: my-new, engine: nifi, from: M, table: words, to: my-new, $CURSOR}
+queries:
+  - {name: codes, from: {a: {topic: pg-all}, b: {topic: pg-new}, c: {topic: my-all}, d: {topic: my-new}}, to: codes,
+     sql: 'SELECT DISTINCT d.code FROM a JOIN b USING (id) JOIN c USING (id) JOIN d USING (id)'}"
+} >words.yaml
+for name in pg-all pg-new my-all my-new; do kafka_topic "$name" 1; done
+apply_and_run words
+assert_described() { # assert_described TOPIC COLUMNS COLLATIONS
+  expect 0 kcat -b "$KAFKA" -Ceq -t "$1" -J
+  assert_records "map(select(.payload) | (.payload | fromjson | keys_unsorted) as \$names
+    | .headers | .[index(\"avro.schema\") + 1] | fromjson | [\$names, (.fields | map(.name)), .collations]) == [range(2) | [$2, $2, $3]]"
+}
+assert_described pg-all '["id", "code", "raw"]' '{code: "postgres-padded C"}'
+assert_described pg-new '["id", "raw"]' '{}'
+assert_described my-all '["id", "code"]' '{code: "mysql utf8mb4_general_ci"}'
+assert_described my-new '["id", "code", "raw"]' '{code: "mysql utf8mb4_general_ci", raw: "mysql utf8mb4_bin"}'
+expect 0 nifi-flow plan --pipeline words.yaml "${connection[@]}" "${drivers[@]}"
+proved "the messages that a query reads name the collations of their columns"
+
 cat >Sales.java <<'END'
 void main(String[] arguments) throws Exception {
   var statement = java.sql.DriverManager.getConnection(arguments[0], "app", "app-secret").createStatement();

@@ -24,6 +24,7 @@
 #[cfg(not(minimal_build))]
 mod analytical;
 pub mod capture;
+pub mod collation_sql;
 mod column_types;
 pub mod cursor;
 mod description;

@@ -52,6 +52,8 @@
 //! cannot be read.
 //!
 //! If a query reads a source's topic without `columns`, each message has NiFi's schema in the header `avro.schema`.
+//! For PostgreSQL and `MySQL`, its property `collations` tells the query how the database compares each text. That needs
+//! `MariaDB` 10.5 or `MySQL` 5.7.22.
 //!
 //! # Snapshots
 //!

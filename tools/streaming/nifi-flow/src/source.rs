@@ -1,5 +1,6 @@
 //! Renders the processors that read, clean and publish one source.
 
+mod collations;
 pub(crate) mod marks;
 mod publish;
 pub(crate) mod reader;
@@ -161,7 +162,9 @@ pub(crate) fn add_processors(
     }
 
     let kind = Connection::new(pipeline, &source.from)?.kind;
-    let table = Table { pipeline, source, kind, pool_id, record_writer_id: &services.record_writer };
+    let has_schema = pipeline.graph().needs_column_headers(&source.to);
+    let has_collations = has_schema && collations::are_known(kind);
+    let table = Table { source, kind, pool_id, record_writer_id: &services.record_writer, has_schema, has_collations };
     let command = CleanCommand::for_source(pipeline, source, options);
     if command.is_none() {
         check_hidden_names(source)?;
@@ -170,14 +173,14 @@ pub(crate) fn add_processors(
     let key = pipeline.topics[&source.to].key.first().map(String::as_str);
     let stream = format!("{}.{}", pipeline.name, source.name);
     let target = Target::new(pipeline, source.to.clone(), &services.kafka, &stream);
-    let target = target.with_headers(has_marks, pipeline.graph().needs_column_headers(&source.to));
+    let target = target.with_headers(has_marks, has_schema);
 
     let mut chain = ProcessorChain::new(group);
     if has_marks {
         // If publishing is slower than the schedule, the reader waits instead of piling up outdated snapshots.
         chain.max_queued = Some(1);
         chain.retries = Retries::InOrder;
-        chain.push(table.snapshot_reader()?, &["success"], &[]);
+        add_reader(&mut chain, table.snapshot_reader()?, &table);
         if let Some(command) = &command {
             add_record_clean(&mut chain, command);
             marks::add_mark_lines(&mut chain);
@@ -190,7 +193,7 @@ pub(crate) fn add_processors(
         marks::add_messages(&mut chain, &stream, key);
         publish::add_message_publisher(&mut chain, &target);
     } else {
-        chain.push(table.row_reader()?, &["success"], &[]);
+        add_reader(&mut chain, table.row_reader()?, &table);
         if let Some(command) = &command {
             add_record_clean(&mut chain, command);
             chain.push(non_empty_filter("Clean rows", "rows"), &["rows"], &[]);
@@ -209,6 +212,13 @@ pub(crate) fn add_processors(
     let reject_target = Target::new(pipeline, reject_topic, &services.kafka, &stream);
     publish::add_reject_publisher(chain, &reject_target, &keeper);
     Ok(())
+}
+
+fn add_reader(chain: &mut ProcessorChain, reader: Processor, table: &Table) {
+    chain.push(reader, &["success"], &[]);
+    if table.has_collations {
+        collations::move_to_schema(chain);
+    }
 }
 
 /// Deduplication has to see all rows in one `FlowFile`.

@@ -1,9 +1,9 @@
 //! Renders the processor that reads a source's table.
 
 use nifi::{Processor, Schedule, component_type};
-use pipeline::{Pipeline, Source};
+use pipeline::Source;
 
-use super::{ROWS_PER_FLOW_FILE, has_dedupe, new_processor};
+use super::{ROWS_PER_FLOW_FILE, collations, has_dedupe, new_processor};
 use crate::connection::DatabaseKind;
 
 /// The name of the processor that reads marked snapshots. Its type also takes input, so only this shows it as a reader.
@@ -11,11 +11,14 @@ pub(crate) const SNAPSHOT_READER: &str = "Read a snapshot";
 
 /// A table, and the services with which NiFi reads it.
 pub(super) struct Table<'a> {
-    pub(super) pipeline: &'a Pipeline,
     pub(super) source: &'a Source,
     pub(super) kind: DatabaseKind,
     pub(super) pool_id: &'a str,
     pub(super) record_writer_id: &'a str,
+    /// Whether its messages have their schema in a header.
+    pub(super) has_schema: bool,
+    /// Whether that schema names the collations.
+    pub(super) has_collations: bool,
 }
 
 impl Table<'_> {
@@ -68,7 +71,7 @@ impl Table<'_> {
             ("Fetch Size", ROWS_PER_FLOW_FILE.to_string()),
             ("Use Avro Logical Types", "true".to_owned()),
         ];
-        if self.pipeline.graph().needs_column_headers(&self.source.to) {
+        if self.has_schema {
             // For a number without declared digits, the schema would otherwise have none after the point.
             properties.push(("Default Decimal Precision", "38".to_owned()));
             properties.push(("Default Decimal Scale", "18".to_owned()));
@@ -103,12 +106,18 @@ impl Table<'_> {
         }
     }
 
-    /// Returns the list of the columns that are read; `None` for all.
+    /// Returns the list of the columns that are read; `None` for just those of the table.
     fn columns(&self) -> Result<Option<String>, String> {
-        if self.source.columns.is_empty() {
-            return Ok(None);
+        let mut columns = self.quote_all(&self.source.columns)?;
+        if self.has_collations {
+            let table = self.name()?;
+            if columns.is_empty() {
+                columns.push(format!("{table}.*"));
+            }
+            columns.insert(0, collations::column(self.kind, self.source, &table));
         }
-        Ok(Some(self.quote_all(&self.source.columns)?.join(",")))
+
+        Ok(if columns.is_empty() { None } else { Some(columns.join(",")) })
     }
 
     fn quote_all(&self, names: &[impl AsRef<str>]) -> Result<Vec<String>, String> {
