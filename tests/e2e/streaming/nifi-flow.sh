@@ -194,8 +194,8 @@ proved "the messages that a query reads name the collations of their columns"
 cat >Sales.java <<'END'
 void main(String[] arguments) throws Exception {
   var statement = java.sql.DriverManager.getConnection(arguments[0], "app", "app-secret").createStatement();
-  statement.execute("CREATE TABLE \"sales\" (\"id\" int, \"at\" timestamp)");
-  statement.execute("INSERT INTO \"sales\" VALUES (1, localtimestamp - 1 DAY), (2, localtimestamp)");
+  statement.execute("CREATE TABLE \"sales\" (\"id\" int, \"at\" timestamp(9))");
+  statement.execute("INSERT INTO \"sales\" VALUES (1, timestamp '2026-05-01 08:00:00.123456789'), (2, localtimestamp)");
   statement.execute("SHUTDOWN");
 }
 END
@@ -208,7 +208,8 @@ kafka_topic H 1
 } >other.yaml
 apply_and_run other
 [ "$(rows H | jq -j .id)" = 1 ] || fail "from HSQLDB, the topic has $(rows H)"
-proved "a source reads any database whose JDBC driver the document names"
+rows H | grep -qF ':00.123456789' || fail "a time has lost digits: $(rows H)"
+proved "a source reads any database whose JDBC driver the document names, with all digits of its times"
 
 native_flow() { nifi-flow "$@" --pipeline native.yaml "${connection[@]}" "${drivers[@]}"; }
 prints_nothing() { "$@" >"$OUT" && [ ! -s "$OUT" ]; }

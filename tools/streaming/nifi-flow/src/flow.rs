@@ -10,13 +10,6 @@ use crate::connection::{self, Connection};
 use crate::source::{self, Services};
 use crate::{RenderArgs, clean_command};
 
-/// The date and time formats of the record writer: RFC 3339, with the full precision of a database.
-const TIME_FORMATS: [(&str, &str); 3] = [
-    ("Date Format", "yyyy-MM-dd"),
-    ("Time Format", "HH:mm:ss.SSSSSS"),
-    ("Timestamp Format", "yyyy-MM-dd'T'HH:mm:ss.SSSSSSXXX"),
-];
-
 const POOL_PROPERTIES: [&str; 5] = [
     "Database Connection URL",
     "Database Driver Class Name",
@@ -71,8 +64,7 @@ pub(crate) fn render(
     }
 
     let mut flow = ProcessGroup::new(version, &pipeline.name, RENDERED_COMMENT);
-    let names_columns = sources.iter().any(|source| pipeline.graph().needs_column_headers(&source.to));
-    let services = add_shared_services(&mut flow, kafka, names_columns);
+    let services = add_shared_services(&mut flow, pipeline, &sources, kafka);
     let mut pools_by_database = BTreeMap::new();
     let mut errors = Vec::new();
     for (index, source) in (0..).zip(&sources) {
@@ -124,17 +116,49 @@ pub(crate) fn render(
     Err(errors)
 }
 
-fn add_shared_services(flow: &mut ProcessGroup, kafka: &pipeline::Kafka, names_columns: bool) -> Services {
-    let mut writer_properties = vec![
+/// The decimal places of the timestamps that a record writer writes.
+#[derive(Clone, Copy)]
+enum TimePrecision {
+    Micros,
+    Nanos,
+}
+
+fn add_record_writer(flow: &mut ProcessGroup, precision: TimePrecision, names_columns: bool) -> String {
+    let (name, fraction) = match precision {
+        TimePrecision::Micros => ("Rows as JSON", "SSSSSS"),
+        TimePrecision::Nanos => ("Rows as JSON, with nanoseconds", "SSSSSSSSS"),
+    };
+
+    let mut properties = vec![
         ("Output Grouping", "output-oneline".to_owned()),
         ("Suppress Null Values", "never-suppress".to_owned()),
         ("Pretty Print JSON", "false".to_owned()),
         ("Allow Scientific Notation", "false".to_owned()),
+        ("Date Format", "yyyy-MM-dd".to_owned()),
+        ("Time Format", "HH:mm:ss.SSSSSS".to_owned()),
+        ("Timestamp Format", format!("yyyy-MM-dd'T'HH:mm:ss.{fraction}XXX")),
     ];
-    writer_properties.extend(TIME_FORMATS.map(|(name, format)| (name, format.to_owned())));
     if names_columns {
-        writer_properties.push(("Schema Write Strategy", "full-schema-attribute".to_owned()));
+        properties.push(("Schema Write Strategy", "full-schema-attribute".to_owned()));
     }
+    flow.add_service(&component_type::JSON_RECORD_SET_WRITER, name, properties)
+}
+
+fn add_shared_services(
+    flow: &mut ProcessGroup,
+    pipeline: &Pipeline,
+    sources: &[&Source],
+    kafka: &pipeline::Kafka,
+) -> Services {
+    let names_columns = sources.iter().any(|source| pipeline.graph().needs_column_headers(&source.to));
+    let record_writer = add_record_writer(flow, TimePrecision::Micros, names_columns);
+
+    let has_other_driver = sources.iter().any(|source| pipeline.databases[&source.from].driver.is_some());
+    let nanosecond_writer = if has_other_driver {
+        Some(add_record_writer(flow, TimePrecision::Nanos, names_columns))
+    } else {
+        None
+    };
 
     let mut kafka_properties = vec![("bootstrap.servers", "#{kafka.brokers}".to_owned())];
     if kafka.has_login() {
@@ -146,11 +170,8 @@ fn add_shared_services(flow: &mut ProcessGroup, kafka: &pipeline::Kafka, names_c
     }
 
     Services {
-        record_writer: flow.add_service(
-            &component_type::JSON_RECORD_SET_WRITER,
-            "Rows as JSON",
-            writer_properties,
-        ),
+        record_writer,
+        nanosecond_writer,
         kafka: flow.add_service(&component_type::KAFKA_CONNECTION_SERVICE, "Kafka", kafka_properties),
     }
 }

@@ -48,7 +48,7 @@
 //! `safe_because`. With an `overlap`, it reads a row once its time is older than that. A time without a zone must be in
 //! NiFi's zone for PostgreSQL, in the server's for `MySQL`, and in UTC for `SQLite`. NiFi does not run `mode: cdc`.
 //!
-//! Times are RFC 3339 with six decimal places, in NiFi's time zone. JSON columns become text, and arrays
+//! Times are RFC 3339 with six decimal places, or nine for a database with a `driver`, in NiFi's time zone. JSON columns become text, and arrays
 //! cannot be read.
 //!
 //! If a query reads a source's topic without `columns`, each message has NiFi's schema in the header `avro.schema`.

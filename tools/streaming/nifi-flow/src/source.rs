@@ -15,12 +15,23 @@ use self::reader::Table;
 use crate::RenderArgs;
 use crate::clean::{LineOperation, check_hidden_names, translate_rules};
 use crate::clean_command::CleanCommand;
-use crate::connection::Connection;
+use crate::connection::{Connection, DatabaseKind};
 
 /// The IDs of the controller services that all sources share.
 pub(crate) struct Services {
     pub(crate) record_writer: String,
+    /// The record writer for databases with their own driver, whose times may be finer than a microsecond.
+    pub(crate) nanosecond_writer: Option<String>,
     pub(crate) kafka: String,
+}
+
+impl Services {
+    fn record_writer_for(&self, kind: DatabaseKind) -> &str {
+        match &self.nanosecond_writer {
+            Some(writer) if kind == DatabaseKind::Other => writer,
+            _ => &self.record_writer,
+        }
+    }
 }
 
 /// The vertical and horizontal spacing on the canvas, in pixels. A processor is 350 wide and 130 high.
@@ -164,7 +175,8 @@ pub(crate) fn add_processors(
     let kind = Connection::new(pipeline, &source.from)?.kind;
     let has_schema = pipeline.graph().needs_column_headers(&source.to);
     let has_collations = has_schema && collations::are_known(kind);
-    let table = Table { source, kind, pool_id, record_writer_id: &services.record_writer, has_schema, has_collations };
+    let record_writer_id = services.record_writer_for(kind);
+    let table = Table { source, kind, pool_id, record_writer_id, has_schema, has_collations };
     let command = CleanCommand::for_source(pipeline, source, options);
     if command.is_none() {
         check_hidden_names(source)?;
@@ -348,7 +360,8 @@ mod tests {
             LineOperation::Reject("a".to_owned()),
         );
 
-        let services = Services { record_writer: "rows".to_owned(), kafka: "kafka".to_owned() };
+        let services =
+            Services { record_writer: "rows".to_owned(), nanosecond_writer: None, kafka: "kafka".to_owned() };
         let pipeline = pipeline::parse("{version: 1, name: shop, topics: {}}").unwrap();
         publish::add_reject_publisher(
             chain,
