@@ -239,6 +239,10 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
 
     /// Compares a change with the version of `key` and with the last truncate. A tie with the truncate does not count.
     fn age(&self, change: &Change<K>, key: &K) -> Age {
+        if self.is_from_truncated_log(change) {
+            return Age::Older;
+        }
+
         let age = self
             .entries
             .get(key)
@@ -247,6 +251,14 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             Age::Tie => age,
             floor_age => age.min(floor_age),
         }
+    }
+
+    /// Whether Debezium repeats a record of a former PostgreSQL server, after a truncate on the present one. In `MySQL`,
+    /// a statement that waited for the truncate's lock would look the same.
+    fn is_from_truncated_log(&self, change: &Change<K>) -> bool {
+        let Some(truncate) = &self.floor.change else { return false };
+        let is_native_change = change.kind == (Kind::Log { is_unique: true });
+        !is_native_change && !truncate.has_gtid() && truncate.is_rewound_from(&change.position)
     }
 
     fn has_row(&self, key: &K) -> bool {

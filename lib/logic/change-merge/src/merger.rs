@@ -373,7 +373,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             return self.reject(target, line, other_log_error());
         }
 
-        match state.floor.age_of_change(position, position.has_offset()) {
+        match state.floor.age_of_truncate(position) {
             Age::Older => self.counts(line.input).superseded += 1,
             Age::Duplicate => self.counts(line.input).unchanged += 1,
             Age::Tie | Age::Newer => {

@@ -358,6 +358,42 @@ fn debezium_continues_in_the_shorter_binlog_of_another_server() {
     }
 }
 
+fn from_postgres(op: &str, lsn: u64, second: u64, after: &Value) -> Value {
+    json!({"op": op, "after": after, "source": {"lsn": lsn, "ts_ms": second * 1000}})
+}
+
+#[test]
+fn debezium_continues_at_once_in_the_shorter_log_of_another_postgres() {
+    let old_log = [from_postgres("c", 9000, 100, &row(1, 1)), from_postgres("u", 9001, 101, &row(1, 2))];
+    for op in ["u", "r"] {
+        let mut target = Memory::loaded(&old_log, 1);
+        assert!(target.load(&old_log[..1], 1).is_ok());
+        assert_eq!(target.rows()[&1], row(1, 2));
+
+        assert!(target.load(&[from_postgres(op, 4, 102, &row(1, 3))], 1).is_ok());
+        assert_eq!((target.rows(), target.rejected), (BTreeMap::from([(1, row(1, 3))]), Vec::new()));
+    }
+}
+
+#[test]
+fn debeziums_truncate_on_another_server_removes_the_rows_of_the_former_one() {
+    let records = [
+        from_postgres("t", 8000, 90, &Value::Null),
+        from_postgres("r", 8500, 95, &row(1, 1)),
+        from_postgres("c", 9000, 100, &row(2, 1)),
+        // This insert follows the truncate, and arrives first by another partition.
+        from_postgres("c", 6, 901, &row(3, 1)),
+        from_postgres("t", 5, 900, &Value::Null),
+    ];
+    let expected = BTreeMap::from([(3, row(3, 1))]);
+
+    let mut target = Memory::loaded(&records, 1);
+    assert_eq!(target.rows(), expected);
+
+    assert!(target.load(&records[1..], 1).is_ok());
+    assert_eq!((target.rows(), target.rejected), (expected, Vec::new()));
+}
+
 /// Returns the messages into which Debezium flattens these changes, in two partitions.
 fn flatten(records: &[Value]) -> Vec<Value> {
     let mut messages = Vec::new();

@@ -50,7 +50,7 @@ impl Version {
         match self.change.as_ref().map(|change| position.compare(change)) {
             // Debezium continues in the log of another server, or in one that was reset.
             Some(Ordering::Less)
-                if !is_unique && self.change.iter().any(|own| position.is_rewound_from(own)) =>
+                if !is_unique && self.change.iter().any(|own| position.continues_in_other_log(own)) =>
             {
                 Age::Newer
             }
@@ -66,7 +66,7 @@ impl Version {
         let order = |other: &Option<Position>| {
             other
                 .as_ref()
-                .filter(|other| !position.is_rewound_from(other))
+                .filter(|other| !position.continues_in_other_log(other))
                 .map(|other| position.compare(other))
         };
         match (order(&self.snapshot), order(&self.change)) {
@@ -76,13 +76,32 @@ impl Version {
         }
     }
 
+    /// Compares a truncate with this version, which the last truncate gave to all keys.
+    pub(crate) fn age_of_truncate(&self, position: &Position) -> Age {
+        if self.change.as_ref().is_some_and(|own| position.is_rewound_from(own)) {
+            return Age::Newer;
+        }
+        self.age_of_change(position, position.has_offset())
+    }
+
     /// Whether the version has a place in the source's log, and not only the offset of a message.
     pub fn is_from_log(&self) -> bool {
         self.change.iter().chain(&self.snapshot).any(|position| position.has_offset() || position.has_time())
     }
 
-    /// Whether a truncate at `position` removes a row of this version.
+    /// Whether a truncate at `position` removes a row of this version, which may be from the log of a former server.
     pub fn is_truncated_by(&self, position: &Position) -> bool {
+        let is_former_log = |own: &Position| position.is_rewound_from(own);
+        let is_change_removed = |change: &Position| change.compare(position).is_le() || is_former_log(change);
+        let is_snapshot_removed =
+            |snapshot: &Position| precedes_truncate(snapshot, position) || is_former_log(snapshot);
+
+        self.change.as_ref().is_none_or(is_change_removed)
+            && self.snapshot.as_ref().is_none_or(is_snapshot_removed)
+    }
+
+    /// Whether a truncate at `position` removes the rows of all versions to which this one was raised.
+    pub fn is_all_truncated_by(&self, position: &Position) -> bool {
         self.change.as_ref().is_none_or(|change| change.compare(position).is_le())
             && self.snapshot.as_ref().is_none_or(|snapshot| precedes_truncate(snapshot, position))
     }
@@ -93,7 +112,7 @@ impl Version {
         Self { change: Some(position.clone()), snapshot: self.snapshot.clone(), ..Self::default() }
     }
 
-    /// Raises this version so that it is at least `other`. If a truncate removes the result, it removes both.
+    /// Raises this version so that it is at least `other`; see [`Self::is_all_truncated_by`].
     pub fn raise_to(&mut self, other: &Self) {
         for (own, other) in [(&mut self.change, &other.change), (&mut self.snapshot, &other.snapshot)] {
             if let Some(other) = other

@@ -49,8 +49,10 @@
 //! sets such a value but arrives after that update, or if it has no key. So is the truncate of a partition, since the
 //! record does not name the rows. A truncate reads all keys of the table; let only one run write to the table at a
 //! time. The key `%bareplane-state` holds the positions of the last change and truncate, and looks like a deleted
-//! row. To follow another server, first remove all keys. Otherwise a new change of db-extract(1) with a lower position
-//! is a bad row, and one of Debezium is skipped.
+//! row.
+//!
+//! The log of another server may have lower positions. Debezium's changes are then ordered by their time. One of
+//! db-extract(1) is a bad row: first remove all keys.
 //!
 //! Under `--into`, changes are refused if the store lacks earlier batches, until `db-extract --resnapshot` sends all
 //! rows again. `BAREPLANE_ACCEPT_GAPS=1` continues without them, and skips changes that need a missing row. A row

@@ -48,8 +48,10 @@
 //!
 //! Long values that an update omits are taken from the table. A change is a bad row if their row is missing, if it
 //! sets such a value but arrives after that update, or if it has no key. So is the truncate of a partition, since the
-//! record does not name the rows. To follow another server, first empty the table: its positions are then forgotten.
-//! Otherwise a new change of db-extract(1) with a lower position is a bad row, and one of Debezium is skipped.
+//! record does not name the rows.
+//!
+//! The log of another server may have lower positions. Debezium's changes are then ordered by their time. One of
+//! db-extract(1) is a bad row: first empty the table, whose positions are then forgotten.
 //!
 //! If the table has a column for each field of the record (`op`, `before`, `after`, …), records are stored as they
 //! are. A load has either rows or change records in an envelope.

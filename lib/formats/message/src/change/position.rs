@@ -54,6 +54,18 @@ impl Position {
         self.compare(other).is_lt() && self.time_us.zip(other.time_us).is_some_and(is_much_later)
     }
 
+    /// Whether this position of Debezium is before `other` in the log, but is a later change of the same row.
+    ///
+    /// PostgreSQL's times are those of the commits, so they have the order of a row's changes. `MySQL`'s positions have
+    /// a GTID, and the time of a statement that may have waited for a lock.
+    pub fn continues_in_other_log(&self, other: &Self) -> bool {
+        if self.has_gtid() || other.has_gtid() {
+            return self.is_rewound_from(other);
+        }
+        let is_later = self.time_us.zip(other.time_us).is_some_and(|(own, other)| own > other);
+        is_later && self.compare(other).is_lt()
+    }
+
     /// Whether both positions have the same time, as the changes of one transaction do.
     pub fn is_simultaneous(&self, other: &Self) -> bool {
         self.has_time() && self.time_us == other.time_us

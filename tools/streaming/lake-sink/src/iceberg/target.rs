@@ -69,7 +69,7 @@ impl TableTarget {
     /// Whether the table may have a row that is later than a truncate, but lacks the version that would tell.
     pub(super) fn may_lose_rows(&mut self, truncate: &Position) -> Result<bool> {
         let has_history = self.progress.is_some() || self.table.change_state().is_some();
-        let is_latest = has_history && self.progress()?.1.is_truncated_by(truncate);
+        let is_latest = has_history && self.progress()?.1.is_all_truncated_by(truncate);
         Ok(!is_latest && self.table.has_unversioned_rows()?)
     }
 
@@ -126,7 +126,7 @@ impl Target for TableTarget {
     }
 
     fn truncate(&mut self, position: &Position, state: &State) -> Result<()> {
-        if self.progress()?.1.is_truncated_by(position) {
+        if self.progress()?.1.is_all_truncated_by(position) {
             self.table.reset();
         } else {
             let position = position.clone();

@@ -184,7 +184,7 @@ impl<D: Database> Target for Table<D> {
 
     fn truncate(&mut self, position: &Position, state: &State) -> Result<(), Failure> {
         let kept =
-            if self.latest.is_truncated_by(position) { Vec::new() } else { self.keys_after(position)? };
+            if self.latest.is_all_truncated_by(position) { Vec::new() } else { self.keys_after(position)? };
         let staged = Some(&kept[..]).filter(|kept| !kept.is_empty());
         self.commit(staged, self.layout().truncate(staged.is_some()), state)
     }
