@@ -15,6 +15,9 @@ url=postgres://postgres@127.0.0.1:$(cat pg/port)/postgres
 sql() { postgres_do "$WORK/pg" -At "${@/#/--command=}"; }
 dump() { "$(postgres_bin)/pg_dump" --clean "$url" "$@" >dump.sql; }
 restore() { postgres_do "$WORK/pg" -f dump.sql >/dev/null; }
+# A backup of a table's rows alone, which is restored after the statement that empties the table.
+save_rows() { sql "CREATE TABLE $1_backup AS TABLE $1"; }
+restore_rows() { sql "$1 $2" "INSERT INTO $2 TABLE $2_backup"; }
 
 store() { expect 0 lake-sink --lake file:lake --topic T --source "from$1" < <(printf '{"id":%s}\n' "$@"); }
 append() { warehouse-load apply --url "$url" --table facts --lake file:lake --on-empty refill; }
@@ -45,8 +48,18 @@ expect 2 append
 assert_stderr 'table_replaced'
 sql 'TRUNCATE facts'
 assert_loaded '1 2 3' 'the hint'
+sql 'CREATE TABLE facts_backup AS SELECT * FROM facts WHERE id < 3'
+restore_rows TRUNCATE facts
+expect 2 append
+assert_stderr 'table_replaced'
+sql 'TRUNCATE facts'
+assert_loaded '1 2 3' 'the hint'
 sql 'DELETE FROM facts WHERE id < 3' 'VACUUM FULL facts'
 assert_loaded 3 'the removal of old rows'
+for statement in 'UPDATE facts SET id = id' 'VACUUM FULL facts' 'ALTER TABLE facts ALTER id TYPE int'; do
+  sql "$statement"
+  assert_loaded 3 "$statement"
+done
 dump && restore
 assert_loaded 3 'a restore of the database'
 sql 'DELETE FROM facts'
@@ -95,6 +108,10 @@ assert_gap restore
 dump -t copy -t 'bareplane_*'
 assert_followed
 assert_gap restore
+save_rows copy
+sql "INSERT INTO orders VALUES (4, 0, 'x')"
+assert_followed
+assert_gap restore_rows 'DELETE FROM' copy
 sql 'VACUUM FULL copy' 'ALTER TABLE copy ALTER n TYPE numeric'
 assert_followed
 proved "a copy that lacks earlier batches stops, also behind a batch that was filtered out, and a new snapshot heals it"
@@ -108,7 +125,32 @@ expect 0 merge
 restore
 expect 0 merge
 diff <(rows orders) <(rows from_lake) >/dev/null || fail "a restored table has not caught up"
+save_rows from_lake
+for emptying in TRUNCATE 'DELETE FROM'; do
+  assert_followed
+  expect 0 merge
+  restore_rows "$emptying" from_lake
+  expect 0 merge
+  diff <(rows orders) <(rows from_lake) >/dev/null || fail "a table that was restored after $emptying has not caught up"
+  sql "INSERT INTO orders SELECT max(id) + 1, 0, 'x' FROM orders WHERE id < 99"
+done
+sql 'ALTER TABLE from_lake ADD note text'
+assert_followed
+expect 0 merge
+sql 'GRANT SELECT ON from_lake TO PUBLIC' "UPDATE from_lake SET note = 'kept'"
+expect 0 merge
+[ "$(sql 'SELECT DISTINCT note FROM from_lake')" = kept ] || fail "an update of all rows was taken for a restore"
 proved "a table that was restored to an earlier time takes the changes of its lake again"
+
+set_price() { expect 0 warehouse-load apply --url "$url" --table prices --mode merge --key id <<<"{\"id\":1,\"price\":$1}"; }
+sql 'CREATE TABLE prices(id int PRIMARY KEY, price int)'
+set_price 10
+save_rows prices
+set_price 20
+restore_rows TRUNCATE prices
+set_price 20
+[ "$(sql 'SELECT price FROM prices')" = 20 ] || fail "a load that the restore has undone was skipped"
+proved "a merge can be repeated after a restore that has lost only updates"
 
 sql 'CREATE TABLE seeded(id int PRIMARY KEY)' 'INSERT INTO seeded VALUES (1)'
 BAREPLANE_BATCH=other-7 expect 0 warehouse-load apply --url "$url" --table seeded --mode merge --key id \

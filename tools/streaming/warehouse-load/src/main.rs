@@ -87,13 +87,14 @@
 //! # Replaced tables
 //! If the table was dropped, truncated or replaced by an empty one, its loads are removed from the ledger, with a
 //! message, and can be repeated. A run that appends from a lake ends with `table_replaced` instead, since a later job
-//! may have taken the rows: choose `--on-empty continue` or `refill`. A dump and restore, `VACUUM FULL` or `DELETE` of
-//! plain rows changes nothing. Redshift does not show how a table was emptied, so there `DELETE` of all rows counts
-//! too.
+//! may have taken the rows: choose `--on-empty continue` or `refill`. A dump and restore of the database, `VACUUM FULL`
+//! or `DELETE` of plain rows changes nothing. Redshift does not show how a table was emptied, so there `DELETE` of all
+//! rows counts too.
 //!
-//! In PostgreSQL, a table that was replaced by one with fewer rows than were inserted, or without the last changes,
-//! is also noticed. With `--mode merge`, its loads are repeated. With `--mode append`, the run ends with
-//! `table_replaced`.
+//! In PostgreSQL, a table that was restored from a backup is also noticed, whether it was created again or truncated
+//! first. With `--mode merge`, its loads can be repeated, and those of a lake are. With `--mode append`, the run ends with
+//! `table_replaced` if rows are missing. A restore after `DELETE` looks like the work of another job, so it is noticed
+//! only in the copy of a table, by missing rows. In Redshift, empty a restored table, and load it again.
 //!
 //! Under `--into`, change records are refused if the table lacks earlier batches, until `db-extract --resnapshot`
 //! sends all rows again. `BAREPLANE_ACCEPT_GAPS=1` continues without them, and skips changes that need a missing row.

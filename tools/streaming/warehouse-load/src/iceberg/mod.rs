@@ -30,6 +30,8 @@ pub(crate) enum Content {
     Drained,
     /// Another table with this many rows took its place after the last load.
     Replaced(u64),
+    /// It has this many rows, which were all inserted or updated after the last load.
+    Rewritten(u64),
 }
 
 /// The end of an attempt to load.

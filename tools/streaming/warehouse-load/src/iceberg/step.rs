@@ -191,6 +191,14 @@ impl<'a> Planner<'a> {
         if self.source.is_mirror && !self.ledger.has_other_topics { Guard::None } else { otherwise }
     }
 
+    /// Returns the number of rows that the last load has left in the copy of a table. Appended rows have none, since
+    /// a later job may delete them.
+    fn expected_rows(&self) -> Option<u64> {
+        let last = self.ledger.last.as_ref()?;
+        let is_copy = self.source.is_mirror || !self.table_key.is_empty();
+        if is_copy && !last.has_rejects { Some(last.bookmark.rows) } else { None }
+    }
+
     /// Compares the table with its ledger.
     pub(super) fn start(&self, content: Content) -> cli::Result<Start> {
         let (intact, loaded_rows) = match &self.ledger.last {
@@ -214,7 +222,10 @@ impl<'a> Planner<'a> {
             Content::Replaced(rows) if loaded_rows > Some(rows) && !cli::accepts_gaps() => {
                 Err(crate::ledger::lacks_rows_error(&self.config.table))
             }
-            Content::Rows | Content::Drained | Content::Replaced(_) => Ok(intact),
+            Content::Rewritten(rows) if self.expected_rows() > Some(rows) => {
+                Ok(Start::Unknown(self.guard(Guard::Contained)))
+            }
+            Content::Rows | Content::Drained | Content::Replaced(_) | Content::Rewritten(_) => Ok(intact),
         }
     }
 

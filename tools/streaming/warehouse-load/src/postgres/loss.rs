@@ -2,12 +2,14 @@
 //!
 //! The ledger knows a table only by its name. But the catalog shows whether the table was created, renamed, truncated
 //! or rewritten after its last load: its rows there then come from a later transaction than all of the ledger's. Only
-//! then is the content examined, since a dump and restore or a `VACUUM FULL` keeps all rows.
+//! then is the content examined, since a dump and restore or a `VACUUM FULL` keeps all rows. A restore into the same
+//! table shows in the rows themselves, which then all come from later transactions.
 
 use database::load::{quote_identifier, quote_literal};
 
 use super::loader::{Loader, with_db_context};
 use super::sample::Sample;
+use crate::OnEmpty;
 use crate::iceberg::Content;
 
 /// The way in which a table has lost rows that were loaded.
@@ -20,6 +22,13 @@ pub(super) enum Loss {
 }
 
 const CONTEXT: &str = "comparing the table with its ledger";
+
+/// Returns the condition that no row of a table or subquery is older than `max_age`. The age of a very old row may
+/// have wrapped around to a negative one.
+fn are_all_within(rows: &str, max_age: &str) -> String {
+    let older_rows = format!("SELECT FROM {rows} r WHERE pg_catalog.age(r.xmin) NOT BETWEEN 0 AND {max_age}");
+    format!("{max_age} IS NOT NULL AND NOT EXISTS ({older_rows})")
+}
 
 impl Loader<'_> {
     /// Returns the quoted name of a table in the target's schema.
@@ -76,19 +85,87 @@ impl Loader<'_> {
         ))
     }
 
-    /// Whether the table was truncated, rewritten or altered after the last load.
-    fn was_altered(&self) -> cli::Result<bool> {
+    /// Returns a subquery for the OIDs of the table and its partitions.
+    fn table_oids(&self) -> String {
         let oid = format!("{}::regclass", quote_literal(&self.qualified(&self.target.table)));
-        self.holds(&self.is_after_loads(&format!(
-            "pg_catalog.pg_class c WHERE oid IN (SELECT {oid} UNION SELECT relid FROM pg_catalog.pg_partition_tree({oid}))"
-        )))
+        format!("(SELECT {oid} UNION SELECT relid FROM pg_catalog.pg_partition_tree({oid}))")
     }
 
-    /// Whether another table has taken the name after the last load. `pg_upgrade` creates the ledger again too.
+    /// Whether the table was truncated, rewritten or altered after the last load.
+    fn was_altered(&self) -> cli::Result<bool> {
+        self.holds(&self.is_after_loads(&format!("pg_catalog.pg_class c WHERE oid IN {}", self.table_oids())))
+    }
+
+    /// Whether another table, or other content, has taken the name after the last load. `pg_upgrade` creates the ledger
+    /// again too.
     fn was_replaced(&self) -> cli::Result<bool> {
         let is_table_new = self.is_new(&self.qualified(&self.target.table));
         let is_ledger_new = self.is_new(&self.qualified(self.ledger));
-        self.holds(&format!("{is_table_new} AND NOT ({is_ledger_new})"))
+        if self.holds(&format!("{is_table_new} AND NOT ({is_ledger_new})"))? {
+            return Ok(true);
+        }
+
+        // The user has said that another job truncates the table, and other writers may fill it.
+        if self.config.on_empty == Some(OnEmpty::Continue) {
+            return Ok(false);
+        }
+        self.was_truncated_and_filled()
+    }
+
+    /// Whether the table was truncated after the last load, and has got all its rows since. That renews its indexes too,
+    /// unlike a `GRANT`. `VACUUM FULL` keeps the rows' transactions, and a new type changes a column.
+    fn was_truncated_and_filled(&self) -> cli::Result<bool> {
+        if !self.shows_row_ages()? {
+            return Ok(false);
+        }
+
+        let oids = self.table_oids();
+        let indexes = format!("(SELECT indexrelid FROM pg_catalog.pg_index WHERE indrelid IN {oids})");
+        let storage = format!(
+            "(SELECT xmin FROM pg_catalog.pg_class WHERE relkind IN ('r', 'i') AND (oid IN {oids} OR oid IN {indexes}))"
+        );
+        let is_storage_new = self.are_all_after_loads(&storage);
+        let has_new_column =
+            self.is_after_loads(&format!("pg_catalog.pg_attribute c WHERE attrelid IN {oids}"));
+        if !self.holds(&format!("{is_storage_new} AND NOT ({has_new_column})"))? {
+            return Ok(false);
+        }
+
+        let table = self.qualified(&self.target.table);
+        let storage_age = format!("(SELECT max(pg_catalog.age(s.xmin)) FROM {storage} s)");
+        // An `UPDATE` of all rows after a `VACUUM FULL` has the same ages, but moves the first row away.
+        let has_first_row = format!("EXISTS (SELECT FROM {table} WHERE ctid = '(0,1)')");
+        self.holds(&format!("{has_first_row} AND {}", are_all_within(&table, &storage_age)))
+    }
+
+    /// Whether all rows were written after the last load: by a restore after `DELETE`, or by an `UPDATE` of each.
+    fn was_rewritten(&self) -> cli::Result<bool> {
+        Ok(self.shows_row_ages()?
+            && self.holds(&self.are_all_after_loads(&self.qualified(&self.target.table)))?)
+    }
+
+    /// Returns the condition that all rows of a table or subquery were written after the last load.
+    fn are_all_after_loads(&self, rows: &str) -> String {
+        let loads = self.own_rows(self.ledger);
+        are_all_within(
+            rows,
+            &format!("(SELECT min(pg_catalog.age(l.xmin)) - 1 FROM {loads} AND pg_catalog.age(l.xmin) >= 0)"),
+        )
+    }
+
+    /// Whether the rows have an `xmin`. Those of views, foreign tables and the storage of extensions may not.
+    fn shows_row_ages(&self) -> cli::Result<bool> {
+        self.holds(&format!(
+            "NOT EXISTS (SELECT FROM pg_catalog.pg_class c LEFT JOIN pg_catalog.pg_am a ON a.oid = c.relam \
+             WHERE c.oid IN {} AND relkind <> 'p' AND (amname IS DISTINCT FROM 'heap' OR relhassubclass))",
+            self.table_oids()
+        ))
+    }
+
+    fn count_rows(&self) -> cli::Result<u64> {
+        let table = self.qualified(&self.target.table);
+        let [rows] = self.query_counts(CONTEXT, &format!("SELECT count(*) FROM {table}"))?;
+        Ok(rows)
     }
 
     /// Looks at a table for which the ledger has loads. Needs an open transaction.
@@ -105,12 +182,13 @@ impl Loader<'_> {
         if !self.has_rows()? {
             return Ok(if was_altered { Content::Emptied } else { Content::Drained });
         }
-        if !was_altered || !self.was_replaced()? {
-            return Ok(Content::Rows);
+        if was_altered && self.was_replaced()? {
+            return Ok(Content::Replaced(self.count_rows()?));
         }
-
-        let [rows] = self.query_counts(CONTEXT, &format!("SELECT count(*) FROM {table}"))?;
-        Ok(Content::Replaced(rows))
+        if self.was_rewritten()? {
+            return Ok(Content::Rewritten(self.count_rows()?));
+        }
+        Ok(Content::Rows)
     }
 
     /// Compares the table with the ledger and the versions of its keys. Needs an open transaction.
@@ -153,13 +231,22 @@ impl Loader<'_> {
             return loss_of_all();
         }
 
-        if !was_altered {
-            return Ok(None);
+        let was_replaced = was_altered && self.was_replaced()?;
+        let may_be_restored = was_replaced || follows_changes && self.was_rewritten()?;
+        if may_be_restored && self.holds(&format!("(SELECT count(*) FROM {table}) < ({expected_rows})"))? {
+            return Ok(Some(Loss::Some));
         }
 
-        let lacks_rows = self.was_replaced()?
-            && self.holds(&format!("(SELECT count(*) FROM {table}) < ({expected_rows})"))?;
-        Ok((lacks_rows || follows_changes && Sample::differs(self)?).then_some(Loss::Some))
+        // No count shows a lost update. Plain rows have no sample either, but merging them again does no harm.
+        let may_lack_updates = if follows_changes {
+            was_altered && Sample::differs(self)?
+        } else {
+            let is_merge = !self.key_columns.is_empty();
+            was_replaced
+                && is_merge
+                && self.holds(&format!("EXISTS (SELECT FROM {loads} AND updated > 0)"))?
+        };
+        Ok(if may_lack_updates { Some(Loss::Some) } else { None })
     }
 
     /// Deletes the table's loads from the ledger, and the versions of its keys.
