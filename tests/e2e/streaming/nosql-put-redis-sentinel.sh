@@ -97,6 +97,32 @@ expect 0 put --table hosts --in row --url "rediss://app@localhost:$(cat b/redis.
 has a hosts 1 || fail "the row is not on the primary"
 proved "of several hosts, the primary is used"
 
+redis_do a ACL SETUSER app -wait >/dev/null
+expect 2 put_via_sentinel --table unconfirmed --in row --url "$URL"
+assert_stderr "refuses WAIT"
+expect 0 put_via_sentinel --table unconfirmed --in row --url "$URL?replicas=0"
+redis_do a ACL SETUSER app +wait >/dev/null
+proved "a user who may not wait for the replicas must say so in the URL"
+
+# The replica gets no rows, but Sentinel reaches it, and would promote it.
+is_unlinked() {
+  local dir
+  for dir in s1 s2 s3; do
+    redis_do "$dir" SENTINEL REPLICAS shop | paste - - | grep -x 'master-link-status.err' >/dev/null || return 1
+  done
+}
+within 60 is_watched a
+redis_do b CONFIG SET masterauth wrong >/dev/null
+redis_do a CLIENT KILL TYPE replica >/dev/null
+within 60 is_unlinked
+expect 3 put_via_sentinel --table unlinked --in row --url "$URL" --timeout 3s
+assert_stderr "0 of 1 replicas"
+redis_do b CONFIG SET masterauth copy-secret >/dev/null
+expect 0 put_via_sentinel --table unlinked --in row --url "$URL"
+has b unlinked 1 || fail "the replica lacks a counted row"
+within 60 is_watched a
+proved "no row is counted without a replica, while one could be promoted"
+
 # A replica hangs, and no failover follows.
 kill -STOP "$(cat b/redis.pid)"
 expect 3 put_via_sentinel --table fixed --in row --url "$URL?replicas=1" --timeout 3s

@@ -113,11 +113,12 @@
 //! Redis replicates asynchronously. So a row is counted only when all replicas that are in sync have confirmed
 //! it (`WAIT`). After a failover, the other rows are sent to the new primary; those that it has count as there
 //! already. A replica that confirms nothing for 20 seconds, while its primary stays the same, is given up with a
-//! warning. `?replicas=N` sets a fixed number instead, and 0 turns waiting off.
+//! warning. While Sentinel or the cluster could promote a replica, at least one must confirm, or the run ends with
+//! status 3. So must one if the Sentinel has no quorum. `?replicas=N` sets a fixed number instead, and 0 turns waiting off.
 //!
-//! Counted rows can still be lost if a replica that was given up or out of sync is promoted, if a primary
-//! restarts without its data, or if a node fails just after it has imported a slot. Running the same input
-//! again restores them.
+//! Counted rows can still be lost with the servers that have them: if a primary fails while all its replicas are down, if
+//! it restarts without its data, or if a node fails just after it has imported a slot. So can they if you promote a
+//! replica that is not in sync. Running the same input again restores them.
 //!
 //! # `DynamoDB`
 //! The table must exist. Its key attributes get the fields of `--pk` and `--sk`. The other fields become

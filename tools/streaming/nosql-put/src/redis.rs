@@ -107,6 +107,8 @@ impl Redis {
             let known = former.extract_if(.., |primary| primary.address == shard.primary).next();
             let new = || Primary::new(&self.connector, shard.primary.clone(), shard.replica_count);
             let mut primary = known.unwrap_or_else(new);
+            primary.replication.set_promotable(shard.has_promotable_replica);
+
             // The name may lead to another server by now, so the connection is not kept.
             if primary.replication.give_up_lagging_replicas() {
                 cli::warn(format!(

@@ -12,11 +12,14 @@ use super::connection::{Connection, Connector, DISCOVERY_TIMEOUT};
 use super::endpoint::{Address, Credentials, Sentinel};
 use super::error::{Error, Recovery, Result};
 
-/// A primary, and the number of replicas that the cluster or Sentinel could promote in its place.
+/// A primary, and what the cluster or Sentinel knows of its replicas.
 #[derive(Debug)]
 pub(super) struct Shard {
     pub(super) primary: Address,
+    /// The number of replicas that were last seen in sync.
     pub(super) replica_count: usize,
+    /// Whether a failover could promote a replica now, even one that is not in sync.
+    pub(super) has_promotable_replica: bool,
 }
 
 /// The primaries of a deployment.
@@ -28,8 +31,8 @@ pub(super) struct Topology {
 }
 
 impl Topology {
-    fn single(primary: Address, replica_count: usize) -> Self {
-        Self { shards: vec![Shard { primary, replica_count }], slots: None }
+    fn single(shard: Shard) -> Self {
+        Self { shards: vec![shard], slots: None }
     }
 
     fn from_cluster(cluster: &ClusterTopology) -> Self {
@@ -41,6 +44,8 @@ impl Topology {
             shards.push(Shard {
                 primary: cluster::to_address(shard.primary()),
                 replica_count: shard.replicas().len(),
+                // `CLUSTER SLOTS` leaves out the replicas that have failed.
+                has_promotable_replica: !shard.replicas().is_empty(),
             });
         }
 
@@ -103,7 +108,7 @@ impl Discovery {
         if self.seeds.len() > 1 && is_replica(&mut connection)? {
             return Err(Error::NoPrimary("none of the hosts is a primary".to_owned()));
         }
-        Ok(Topology::single(seed, 0))
+        Ok(Topology::single(Shard { primary: seed, replica_count: 0, has_promotable_replica: false }))
     }
 
     /// Follows the Sentinel client specification. The crate's Sentinel client is not used: it has no timeouts,
@@ -139,17 +144,38 @@ impl Discovery {
         };
 
         let replicas = if_supported(connection.query::<Vec<HashMap<String, String>>>(&command("SLAVES")))?;
-        let replica_count = replicas.iter().flatten().filter(|replica| is_promotable(replica)).count();
-        Ok(Topology::single(Address::Tcp(values::Address { host, port }), replica_count))
+        let replicas = replicas.unwrap_or_default();
+
+        // A Sentinel that is cut off with the primary sees all replicas down, while the others promote one.
+        let quorum = connection.query::<Value>(&command("CKQUORUM"));
+        let is_in_minority = quorum.is_err_and(|error| error.code() == Some("NOQUORUM"));
+
+        Ok(Topology::single(Shard {
+            primary: Address::Tcp(values::Address { host, port }),
+            replica_count: replicas.iter().filter(|replica| is_in_sync(replica)).count(),
+            has_promotable_replica: replicas.iter().any(|replica| is_in_minority || is_promotable(replica)),
+        }))
     }
 }
 
 /// Whether an entry of `SENTINEL REPLICAS` is up and was last seen in sync.
-fn is_promotable(replica: &HashMap<String, String>) -> bool {
+fn is_in_sync(replica: &HashMap<String, String>) -> bool {
     replica.get("master-link-status").is_some_and(|status| status == "ok")
         && replica
             .get("flags")
             .is_some_and(|flags| !flags.contains("s_down") && !flags.contains("disconnected"))
+}
+
+/// Whether a failover could choose an entry of `SENTINEL REPLICAS`; see "Replica selection and priority" in Sentinel's
+/// manual.
+fn is_promotable(replica: &HashMap<String, String>) -> bool {
+    let number = |name: &str| replica.get(name).and_then(|text| text.parse::<i64>().ok());
+    let has_responded = replica.get("runid").is_some_and(|id| !id.is_empty());
+    let is_down = replica.get("flags").is_some_and(|flags| flags.contains("s_down"));
+    let max_unlinked_ms = number("down-after-milliseconds").map(|ms| ms.saturating_mul(10));
+    let is_outdated = number("master-link-down-time") > max_unlinked_ms;
+
+    has_responded && !is_down && !is_outdated && number("slave-priority") != Some(0)
 }
 
 fn is_replica(connection: &mut Connection) -> Result<bool> {

@@ -24,6 +24,8 @@ pub(super) enum Error {
         acknowledged: u32,
         required: u32,
     },
+    /// The primary has replicas, but does not let this user wait for them.
+    WaitRefused,
     /// An error reply, which starts with its code.
     Reply(String),
 }
@@ -100,6 +102,10 @@ impl Error {
                     "stalled: {acknowledged} of {required} replicas confirmed the rows"
                 ))
                 .hint("check the replicas; ?replicas=N in the URL sets how many must confirm");
+            }
+            Self::WaitRefused => {
+                return invalid("auth: Redis refuses WAIT, so a failover could lose rows".to_owned())
+                    .hint("allow the user WAIT, or accept this with ?replicas=0 in the URL");
             }
             Self::Reply(text) => text.clone(),
         };

@@ -2,7 +2,8 @@
 //!
 //! Redis replicates asynchronously, and a failover may promote any replica. So all replicas that are in sync
 //! must acknowledge. When one stops, it may have just been promoted: it is given up only after the primary has
-//! stayed the same for [`REPLICA_GRACE`].
+//! stayed the same for [`REPLICA_GRACE`]. A failover prefers the replica with the most data, so the last one is not
+//! given up while it could be promoted.
 
 use std::time::{Duration, Instant};
 
@@ -28,14 +29,14 @@ enum Census {
     Wait,
     /// The URL sets the number.
     Fixed,
-    /// The server offers no `WAIT`.
-    Unavailable,
 }
 
 /// The replication state of one primary. It outlives connections.
 #[derive(Debug)]
 pub(super) struct Replication {
     required: u32,
+    /// The number below which no replica is given up.
+    min_required: u32,
     has_given_up_replicas: bool,
     census: Census,
     counted_at: Option<Instant>,
@@ -48,7 +49,22 @@ impl Replication {
     pub(super) fn new(fixed: Option<u32>, discovered: usize) -> Self {
         let required = fixed.unwrap_or_else(|| u32::try_from(discovered).unwrap_or(u32::MAX));
         let census = if fixed.is_some() { Census::Fixed } else { Census::Info };
-        Self { required, has_given_up_replicas: false, census, counted_at: None, lagging_since: None }
+        Self {
+            required,
+            min_required: 0,
+            has_given_up_replicas: false,
+            census,
+            counted_at: None,
+            lagging_since: None,
+        }
+    }
+
+    /// Notes whether a failover could promote a replica now, even one that is not in sync.
+    pub(super) fn set_promotable(&mut self, has_promotable_replica: bool) {
+        if self.census != Census::Fixed {
+            self.min_required = u32::from(has_promotable_replica);
+            self.required = self.required.max(self.min_required);
+        }
     }
 
     /// Whether writes need a `WAIT`.
@@ -87,13 +103,13 @@ impl Replication {
         };
 
         match count {
-            Ok(count) if self.census != Census::Unavailable => self.required = self.required.max(count),
+            Ok(count) => self.required = self.required.max(count),
             Err(error) if self.census == Census::Info && error.is_unsupported_command() => {
                 self.census = Census::Wait;
                 self.counted_at = None;
             }
             // Other errors also strike the writes that follow.
-            _ => {}
+            Err(_) => {}
         }
     }
 
@@ -113,14 +129,7 @@ impl Replication {
                 if self.census == Census::Fixed {
                     return Err(Error::Reply(text));
                 }
-                if self.census != Census::Unavailable {
-                    cli::warn_with_hint(
-                        "Redis refuses WAIT: a failover can lose rows",
-                        "allow the user WAIT, or accept this with ?replicas=0",
-                    );
-                }
-                self.census = Census::Unavailable;
-                self.required = 0;
+                return Err(Error::WaitRefused);
             }
             // UNBLOCKED, or WAIT on what is now a replica.
             Err(Error::Reply(text)) => return Err(Error::NoPrimary(text)),
@@ -130,13 +139,14 @@ impl Replication {
         Ok(())
     }
 
-    /// Drops the requirement if the grace period is over, until the replicas are counted again. Returns
+    /// Lowers the requirement if the grace period is over, until the replicas are counted again. Returns
     /// whether it did.
     pub(super) fn give_up_lagging_replicas(&mut self) -> bool {
         let is_over = self.census != Census::Fixed
+            && self.required > self.min_required
             && self.lagging_since.is_some_and(|at| at.elapsed() >= REPLICA_GRACE);
         if is_over {
-            self.required = 0;
+            self.required = self.min_required;
             self.lagging_since = None;
             self.has_given_up_replicas = true;
         }
@@ -183,6 +193,20 @@ mod tests {
         assert!(replication.give_up_lagging_replicas());
         replication.record_count(Value::Int(1));
         assert_eq!(replication.record_wait(Value::Int(1)), Ok(()));
+    }
+
+    #[test]
+    fn the_last_replica_is_required_while_it_could_be_promoted() {
+        let mut replication = Replication::new(None, 0);
+        replication.set_promotable(true);
+        assert!(replication.record_wait(Value::Int(0)).is_err());
+
+        replication.lagging_since = Instant::now().checked_sub(REPLICA_GRACE);
+        assert!(!replication.give_up_lagging_replicas());
+
+        replication.set_promotable(false);
+        assert!(replication.give_up_lagging_replicas());
+        assert!(!replication.is_required());
     }
 
     #[test]
