@@ -3,18 +3,22 @@
     mixed      now and then: 503 SlowDown, a connection that breaks before or after the work is done,
                an answer that is cut, one that does not come
     dynamodb   the same, with DynamoDB's ways to throttle
+    late       the first write of an Iceberg table's version hint gets no answer, and arrives at GET /-/release
     busy, forbidden, unauthorized, throttled, crowded, denied, hanging, broken
                that, each time
 """
 import itertools
 import json
 import sys
+import threading
 import time
 
 import http_stub
 
 PORT, UPSTREAM, MODE = int(sys.argv[1]), sys.argv[2], sys.argv[3]
 COUNT = itertools.count(1)
+HINT_WRITES = itertools.count(1)
+RELEASE, ARRIVAL = threading.Event(), threading.Event()
 # Of each 40, or 100, requests so many go wrong, in this way.
 MIXES = {
     "mixed": {3: "busy", 8: "lost", 11: "broken", 16: "cut", 19: "busy", 24: "lost", 27: "slow", 33: "cut", 37: "lost"},
@@ -42,6 +46,15 @@ class Handler(http_stub.Handler):
         body = self.read_body()
         if self.path == "/-/up":
             return self.respond(200)
+        if self.path == "/-/release":
+            RELEASE.set()
+            return self.respond(200 if ARRIVAL.wait(60) else 500)
+        is_hint_write = self.command == "PUT" and self.path.endswith("/version-hint.text")
+        if MODE == "late" and is_hint_write and next(HINT_WRITES) == 1:
+            RELEASE.wait()
+            self.forward(f"http://{UPSTREAM}", body, dict(self.headers))
+            ARRIVAL.set()
+            return self.hang_up()
         number = next(COUNT)
         mode = MIXES[MODE].get(number % (40 if MODE == "mixed" else 100)) if MODE in MIXES else MODE
         if mode:

@@ -63,6 +63,19 @@ download_bucket s3://lake/refused
 expect 0 verify_lake got/refused refused.reject
 proved "a busy or unreachable server gives status 3, a refusal gives 2, and neither leaves partial data"
 
+add_row() { expect 0 lake-sink --lake s3://lake/late --topic t --source "$1" --spool "$WORK" "${@:2}" <<<'{"id":1}'; }
+s3_down_faults
+s3_faults "$WORK" late
+add_row first
+add_row second --endpoint "$S3_FAULTS" --request-timeout 1s
+add_row third
+curl -sf "$S3_FAULTS/-/release" || fail "no write of the hint was held back"
+rm -rf got && s3_get lake got
+metadata=got/late/t/metadata
+jq_check '.snapshots[-1].summary."total-records" == "3"' "$metadata/v$(cat "$metadata/version-hint.text").metadata.json" >/dev/null ||
+  fail "the hint names an earlier version"
+proved "a write of the version hint that arrives after later commits does not set it back"
+
 # Credentials from a file in the AWS CLI's format.
 printf '[default]\naws_access_key_id = key\naws_secret_access_key = secret-of-the-tests\n' >credentials
 expect 0 env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY AWS_SHARED_CREDENTIALS_FILE=credentials \

@@ -58,6 +58,9 @@ const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 const INITIAL_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
+/// The number of times that a write is repeated with the object's new `ETag`.
+const MAX_CONDITIONAL_WRITES: u32 = 3;
+
 /// An S3 request before it is signed.
 struct S3Request<'a> {
     method: &'a str,
@@ -71,6 +74,8 @@ struct S3Request<'a> {
     range_end: Option<u64>,
     /// Whether to write only if the key does not exist (`If-None-Match: *`).
     if_absent: bool,
+    /// The `ETag` that the object must have to be replaced (`If-Match`).
+    if_match: Option<&'a str>,
 }
 
 /// A response whose body has been read completely.
@@ -90,6 +95,7 @@ impl<'a> S3Request<'a> {
             range_start: 0,
             range_end: None,
             if_absent: false,
+            if_match: None,
         }
     }
 }
@@ -232,6 +238,30 @@ impl Bucket {
             name,
         )
         .map(|_| ())
+    }
+
+    /// Like [`Self::replace`], but a request that the server executes after its timeout cannot undo a later write.
+    pub fn replace_in_order(&self, name: &str, content: &[u8]) -> Result<()> {
+        for _ in 0..MAX_CONDITIONAL_WRITES {
+            let current = self.send(&S3Request::new("HEAD", name))?;
+            let etag =
+                if current.status == 404 { None } else { Some(self.require_success(current, name)?.etag) };
+            let request = S3Request {
+                body: Bytes::copy_from_slice(content),
+                if_absent: etag.is_none(),
+                if_match: etag.as_deref(),
+                ..S3Request::new("PUT", name)
+            };
+
+            match self.send(&request) {
+                Ok(response) if response.status == 412 => {}
+                Err(Error::Request { source: http_client::Error::Status { status: 501, .. }, .. }) => break,
+                response => return self.require_success(response?, name).map(drop),
+            }
+        }
+
+        // Not every server supports `If-Match` for a write.
+        self.replace(name, content)
     }
 
     /// Reads a small object; `None` if it does not exist.
@@ -438,6 +468,7 @@ impl Bucket {
         let range = format!("bytes={}-{last_byte}", s3_request.range_start);
         let extra_headers: &[(&str, &str)] = match s3_request {
             S3Request { if_absent: true, .. } => &[("if-none-match", "*")],
+            S3Request { if_match: Some(etag), .. } => &[("if-match", *etag)],
             S3Request { method: "PUT", name: Some(name), .. } if name.rsplit('.').next() == Some("html") => {
                 &[("content-type", "text/html; charset=utf-8")]
             }

@@ -127,7 +127,7 @@ impl FileIo {
 
     pub(super) fn replace(&self, uri: &str, content: &[u8]) -> Result<()> {
         let (store, name) = self.resolve(uri)?;
-        Ok(store.replace(&name, content)?)
+        Ok(store.replace_in_order(&name, content)?)
     }
 
     pub(super) fn upload(&self, file: &File, uri: &str) -> Result<()> {

@@ -378,6 +378,19 @@ fn expiry_removes_a_young_manifest_only_if_no_commit_can_name_it() {
 }
 
 #[test]
+fn a_slow_writer_does_not_leave_the_hint_behind() {
+    let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
+    let slow = lake.table();
+    lake.load("a", &[r#"{"a":1}"#]);
+    lake.load("b", &[r#"{"a":2}"#]);
+
+    let hint = lake.directory.path().join("t/metadata/version-hint.text");
+    std::fs::remove_file(&hint).unwrap();
+    slow.catalog.backend.repair(&slow.version).unwrap();
+    assert_eq!(std::fs::read_to_string(&hint).unwrap(), "3");
+}
+
+#[test]
 fn finds_the_latest_version_if_the_hint_lags_or_is_missing() {
     let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
     lake.load("a", &[r#"{"a":1}"#]);

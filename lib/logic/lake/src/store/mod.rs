@@ -86,6 +86,14 @@ impl Store {
         }
     }
 
+    /// Like [`Self::replace`], but a write that has timed out cannot undo a later one.
+    pub(crate) fn replace_in_order(&self, name: &str, content: &[u8]) -> Result<()> {
+        match &self.0 {
+            Backend::Local(store) => store.replace(name, content),
+            Backend::S3(store) => Ok(store.bucket.replace_in_order(name, content)?),
+        }
+    }
+
     /// Reads a small file. Returns `None` if it does not exist.
     pub(crate) fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>> {
         match &self.0 {

@@ -75,8 +75,28 @@ impl Directory {
             return Ok(None);
         }
 
-        self.io.replace(&hint_uri(&metadata.location), number.to_string().as_bytes())?;
+        self.write_hint(&metadata.location, number)?;
         Ok(Some(Version { metadata, metadata_location, token: token(number, &content) }))
+    }
+
+    /// Points the hint to a version, or to the last one after it. `PyIceberg` reads only the version that the hint
+    /// names, and this write may have replaced that of a faster writer.
+    fn write_hint(&self, location: &str, mut number: u64) -> Result<()> {
+        loop {
+            self.io.replace(&hint_uri(location), number.to_string().as_bytes())?;
+
+            let written = number;
+            while self.has_version(location, number + 1)? {
+                number += 1;
+            }
+            if number == written {
+                return Ok(());
+            }
+        }
+    }
+
+    fn has_version(&self, location: &str, number: u64) -> Result<bool> {
+        Ok(self.io.find(&format!("{location}/metadata/v{number}.metadata.json"))?.is_some())
     }
 
     /// Whether a version's file still exists, with the same content.
@@ -175,13 +195,11 @@ impl Backend for Directory {
 
         // A higher number is right if another writer has committed meanwhile.
         let is_current = match self.hinted_number(location)? {
-            Some(hinted) if hinted > number => {
-                self.io.find(&format!("{location}/metadata/v{hinted}.metadata.json"))?.is_some()
-            }
+            Some(hinted) if hinted > number => self.has_version(location, hinted)?,
             hinted => hinted == Some(number),
         };
         if !is_current {
-            self.io.replace(&hint_uri(location), number.to_string().as_bytes())?;
+            self.write_hint(location, number)?;
         }
         Ok(())
     }
