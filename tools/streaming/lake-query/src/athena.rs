@@ -284,8 +284,6 @@ fn write_value(text: &str, column_type: &str, out: &mut String) -> CellKind {
         column_type == "boolean" || column_type == "json" || NUMERIC_TYPES.contains(&column_type);
     match serde_json::from_str::<&serde_json::value::RawValue>(text) {
         Ok(_) if is_raw_json => push_value(text, CellKind::Raw, out),
-        // NaN and Infinity.
-        Err(_) if is_raw_json && column_type != "json" => CellKind::Null,
         _ => push_value(text, CellKind::Text, out),
     }
 }
@@ -352,7 +350,7 @@ mod tests {
         for (text, column_type, expected) in [
             ("12345678901234567890.50", "decimal", (CellKind::Raw, "12345678901234567890.50")),
             ("1.0E10", "double", (CellKind::Raw, "1.0E10")),
-            ("NaN", "double", (CellKind::Null, "")),
+            ("NaN", "double", (CellKind::Text, "NaN")),
             ("true", "boolean", (CellKind::Raw, "true")),
             ("5", "varchar", (CellKind::Text, "5")),
             ("2026-01-31 12:00:00.000", "timestamp", (CellKind::Text, "2026-01-31T12:00:00Z")),

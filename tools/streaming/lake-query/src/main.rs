@@ -87,7 +87,7 @@
 //!
 //! # Rows
 //! Numbers keep all their digits. Times are RFC 3339 in UTC. Nested values and JSON columns are JSON, and bytes
-//! are Base64. NaN is null.
+//! are Base64. NaN and the infinities are the texts `NaN`, `Infinity` and `-Infinity`; a chart leaves them out.
 //! If two columns have the same name, the second one gets a number. In CSV, null is an empty field, and
 //! an empty text is `""`. `--format csv` is for programs, and changes no value. `--format spreadsheet` is for people: it has
 //! a byte order mark, and an apostrophe before each text that would run as a formula.

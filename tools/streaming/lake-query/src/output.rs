@@ -153,8 +153,9 @@ fn plot_kind(column: &Column) -> ColumnKind {
 
 fn plot_value(cell_kind: CellKind, text: &str, column: &Column) -> Value {
     match (cell_kind, plot_kind(column)) {
-        (CellKind::Null, _) => Value::Null,
-        (_, ColumnKind::Number) => text.parse().map_or(Value::Null, Value::Number),
+        // The text of a number is NaN or an infinity, which no axis has.
+        (CellKind::Null, _) | (CellKind::Text, ColumnKind::Number) => Value::Null,
+        (CellKind::Raw, ColumnKind::Number) => text.parse().map_or(Value::Null, Value::Number),
         (_, ColumnKind::Time) => {
             let parse_day_micros =
                 || time::parse_days(text).map(|days| i64::from(days) * time::MICROS_PER_DAY);

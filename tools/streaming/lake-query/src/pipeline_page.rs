@@ -207,9 +207,13 @@ fn query_lake(lake: &Lake, chart: &Chart, access: &Access) -> cli::Result<ChartR
         let columns = row::columns(&batch.schema());
         let prefixes = print::json_prefixes(&columns);
         time_columns =
-            columns.into_iter().filter(|column| column.is_time).map(|column| column.name).collect();
+            columns.iter().filter(|column| column.is_time).map(|column| column.name.clone()).collect();
         row::for_each(batch, &mut buffer, |row| {
-            print::push_json_row(row, &prefixes, &mut rows);
+            if chart.plot.is_some() {
+                print::push_json_row(&row.with_finite_numbers(&columns), &prefixes, &mut rows);
+            } else {
+                print::push_json_row(row, &prefixes, &mut rows);
+            }
             if rows.len() > MAX_CHART_BYTES { Err(too_many_rows()) } else { Ok(true) }
         })
     })?;

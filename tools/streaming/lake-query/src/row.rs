@@ -51,6 +51,20 @@ impl Row {
         self.ends.push((cell_kind, self.text.len()));
     }
 
+    /// Returns a copy for a chart, with null for NaN and the infinities.
+    pub(crate) fn with_finite_numbers(&self, columns: &[Column]) -> Self {
+        let mut row = Self::default();
+        for ((cell_kind, text), column) in self.cells().zip(columns) {
+            if column.is_number && cell_kind == CellKind::Text {
+                row.push(|_| CellKind::Null);
+            } else {
+                row.text.push_str(text);
+                row.ends.push((cell_kind, row.text.len()));
+            }
+        }
+        row
+    }
+
     /// Iterates over the kind and text of each cell.
     pub(crate) fn cells(&self) -> impl Iterator<Item = (CellKind, &str)> {
         let starts = std::iter::once(0).chain(self.ends.iter().map(|(_, end)| *end));
@@ -224,12 +238,17 @@ fn write_bytes(bytes: &[u8], out: &mut String) -> CellKind {
     CellKind::Text
 }
 
-/// Writes the shortest representation that round-trips. NaN and infinity become null, because JSON lacks
+/// Writes the shortest representation that round-trips. NaN and the infinities become text, because JSON lacks
 /// them.
 fn write_float(value: impl Into<f64> + std::fmt::Debug + Copy, out: &mut String) -> CellKind {
-    if !value.into().is_finite() {
-        return CellKind::Null;
+    let double: f64 = value.into();
+    if double.is_nan() {
+        return write_text("NaN", out);
     }
+    if double.is_infinite() {
+        return write_text(if double > 0.0 { "Infinity" } else { "-Infinity" }, out);
+    }
+
     let _ = write!(out, "{value:?}");
     CellKind::Raw
 }
@@ -339,12 +358,33 @@ mod tests {
         let decimals = decimals.with_precision_and_scale(38, 2).unwrap();
         assert_eq!(write_cells(decimals), raw_cells(&["-0.05", "123456789012345678901234567890123456.78"]));
 
-        let floats = Float64Array::from(vec![Some(0.1), Some(1e300), Some(f64::NAN), None, Some(2.0)]);
-        let null = || (CellKind::Null, String::new());
+        assert_eq!(
+            write_cells(Float64Array::from(vec![0.1, 1e300, 2.0])),
+            raw_cells(&["0.1", "1e300", "2.0"])
+        );
+    }
+
+    #[test]
+    fn nan_and_the_infinities_stay_apart_from_null() {
+        let floats =
+            Float64Array::from(vec![Some(f64::NAN), Some(f64::INFINITY), Some(f64::NEG_INFINITY), None]);
+        let text = |text: &str| (CellKind::Text, text.to_owned());
         assert_eq!(
             write_cells(floats),
-            [raw_cells(&["0.1", "1e300"]), vec![null(), null()], raw_cells(&["2.0"])].concat()
+            [text("NaN"), text("Infinity"), text("-Infinity"), (CellKind::Null, String::new())]
         );
+    }
+
+    #[test]
+    fn a_chart_leaves_out_nan_only_among_numbers() {
+        let columns =
+            [true, false].map(|is_number| Column { name: String::new(), is_number, is_time: false });
+        let mut row = Row::default();
+        row.push(|out| write_float(f64::NAN, out));
+        row.push(|out| write_text("NaN", out));
+
+        let row = row.with_finite_numbers(&columns);
+        assert_eq!(row.cells().collect::<Vec<_>>(), [(CellKind::Null, ""), (CellKind::Text, "NaN")]);
     }
 
     #[test]
