@@ -271,7 +271,11 @@ fn write_value(text: &str, column_type: &str, out: &mut String) -> CellKind {
     if column_type.starts_with("timestamp") {
         // The lake's timestamps are in UTC, but Athena omits the time zone.
         let without_zone = text.trim_suffix(" UTC");
-        return match time::parse_micros(&format!("{without_zone}Z")) {
+        let utc_text = format!("{without_zone}Z");
+        return match time::parse_micros(&utc_text) {
+            Some(_) if time::has_submicrosecond_digits(&utc_text) => {
+                push_value(&utc_text.replacen(' ', "T", 1), CellKind::Text, out)
+            }
             Some(micros) => {
                 time::write_rfc3339(micros, out);
                 CellKind::Text
@@ -351,6 +355,11 @@ mod tests {
             ("12345678901234567890.50", "decimal", (CellKind::Raw, "12345678901234567890.50")),
             ("1.0E10", "double", (CellKind::Raw, "1.0E10")),
             ("NaN", "double", (CellKind::Text, "NaN")),
+            (
+                "2026-01-31 12:00:00.123456789",
+                "timestamp",
+                (CellKind::Text, "2026-01-31T12:00:00.123456789Z"),
+            ),
             ("true", "boolean", (CellKind::Raw, "true")),
             ("5", "varchar", (CellKind::Text, "5")),
             ("2026-01-31 12:00:00.000", "timestamp", (CellKind::Text, "2026-01-31T12:00:00Z")),
