@@ -77,11 +77,11 @@
 //! The existing columns decide how a CSV file is read: digits keep their spelling in a text column, and a word among
 //! numbers is a bad row. Without `--row-schema`, `7` also fits a text column, and `"7"` a numeric one.
 //!
-//! A value that no column can hold makes a bad row too. With `--reject`, the original is kept there, and the table gets
-//! the row with a substitute. Infinite times become 0001-01-01 or 9999-12-31; zero dates, and NaN in a decimal, null.
+//! A value that no column can hold makes a bad row too. Only where `--reject` or `TOPIC.reject` keeps the original does the
+//! table get the row with a substitute. Infinite times become 0001-01-01 or 9999-12-31; zero dates, and NaN in a decimal, null.
 //! From a database, a number with too many digits is rounded, and one that is too large or of another type is null; to
-//! keep them, let record-clean(1) cast the column to text from the start. Times from a database, and those of a `day` or
-//! `hour` partition, lose their digits below a microsecond.
+//! keep them, let record-clean(1) cast the column to text from the start. The substitute for a time from a database, or for
+//! that of a `day` or `hour` partition, lacks the digits below a microsecond.
 //!
 //! # Tables
 //! A table's name is the topic's in lowercase, with `_` for `.` and `-`. Rows are committed at `--roll-bytes`, at
@@ -166,9 +166,13 @@
 //! appended, and an update or a delete is refused.
 //!
 //! Old rows become position deletes. To find them, each commit reads the key columns of the files whose range of
-//! the first key column has a changed value. A column that the source drops or renames keeps its old values. The
+//! the first key column has a changed value. The
 //! position of each row is in a column that other engines do not show, and lose if they rewrite the row. Those of about
 //! the last million deleted keys are remembered.
+//!
+//! A column that the source has dropped or renamed is null in each row that is written afterwards. A snapshot of
+//! db-capture(1) or `db-extract --resnapshot` writes all rows. After `--accept-schema`, and with Debezium, the other rows
+//! keep their values: a record does not tell whether a missing column is gone from all of them.
 //!
 //! These end the run even with `--reject`: a truncate of a partition, or of one of several source tables; in a topic
 //! with several partitions, a truncate or a change without a message key, if no position tells its order. Equality
