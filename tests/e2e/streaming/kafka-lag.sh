@@ -73,10 +73,15 @@ catch_up
 kafka-lag --brokers "$KAFKA" --group g --watch 200ms >"$OUT" 2>"$ERR" &
 pid=$!
 within 10 eval '[ "$(wc -l <"$OUT")" -ge 6 ]'
+# Each client of librdkafka has a thread of this name, and leaks some memory when it is closed.
+clients() { grep -lx rdk:main /proc/"$pid"/task/*/comm 2>/dev/null || true; }
+clients >clients.before
+within 30 eval '[ "$(wc -l <"$OUT")" -ge 30 ]'
+if [ ! -s clients.before ] || [ "$(clients)" != "$(cat clients.before)" ]; then fail "the checks do not keep their clients"; fi
 kill -TERM "$pid"
 status=0 && wait "$pid" || status=$?
 [ "$status" = 0 ] || fail "status $status after a signal"
-proved "--watch polls repeatedly, and exits with 1 over the limit and with 0 on SIGTERM"
+proved "--watch polls repeatedly with the same clients, and exits with 1 over the limit and with 0 on SIGTERM"
 
 relay --from topic:V --to - --raw --group marked --until end >/dev/null
 produce 5 2

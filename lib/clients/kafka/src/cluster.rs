@@ -12,12 +12,12 @@ use rdkafka::metadata::Metadata;
 use rdkafka::{Offset, TopicPartitionList};
 
 use crate::diagnostics::Diagnostics;
-use crate::login::Registration;
+use crate::pool::{Lease, LeasedClient};
 use crate::{Connection, Error, Isolation, NewTopic, Result, TopicIdentity, TopicPartition};
 
 /// Client for topic metadata, offsets and consumer groups. It changes nothing but missing topics, on request.
 pub struct Cluster {
-    _registration: Option<Registration>,
+    _lease: Lease,
     client: Arc<BaseConsumer<Diagnostics>>,
     connection: Connection,
     /// The number of brokers in the last metadata response, and the time of that response.
@@ -74,9 +74,9 @@ const LATEST: Offset = Offset::End;
 
 impl Cluster {
     pub(crate) fn open(connection: &Connection, isolation: Isolation) -> Result<Self> {
-        let (client, registration) = create_consumer(connection, None, None, isolation)?;
+        let (client, lease) = create_consumer(connection, None, None, isolation)?;
         Ok(Self {
-            _registration: registration,
+            _lease: lease,
             client,
             connection: connection.clone(),
             last_broker_count: Mutex::default(),
@@ -426,7 +426,7 @@ pub(crate) fn create_consumer(
     group: Option<&str>,
     instance: Option<&str>,
     isolation: Isolation,
-) -> Result<(Arc<BaseConsumer<Diagnostics>>, Option<Registration>)> {
+) -> Result<LeasedClient> {
     let mut config = connection.config();
     let isolation = if isolation == Isolation::Committed { "read_committed" } else { "read_uncommitted" };
     config
@@ -463,7 +463,16 @@ pub(crate) fn create_consumer(
     if let Some(instance) = instance {
         config.set("group.instance.id", instance);
     }
-    connection.create_client::<BaseConsumer<Diagnostics>>(&config, |client| client.client().native_client())
+
+    let create = || {
+        let (client, registration) = connection
+            .create_client::<BaseConsumer<Diagnostics>>(&config, |client| client.client().native_client())?;
+        Ok((client, Lease::new(registration)))
+    };
+    match connection.client_pool() {
+        Some(pool) => pool.lease(&config, create),
+        None => create(),
+    }
 }
 
 /// Fetches metadata. librdkafka waits for brokers that reject the client just as for brokers that are down,

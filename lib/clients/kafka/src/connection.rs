@@ -11,6 +11,7 @@ use rdkafka::config::FromClientConfigAndContext;
 
 use crate::diagnostics::Diagnostics;
 use crate::login::{self, Environment, Login, Registration};
+use crate::pool::ClientPool;
 use crate::{Admin, Cluster, Error, Result, tls_files};
 
 /// The bootstrap brokers, settings and timeout from which Kafka clients are created.
@@ -24,6 +25,7 @@ pub struct Connection {
     /// Returns whether shutdown has been requested.
     should_stop: Arc<dyn Fn() -> bool + Send + Sync>,
     on_delay: fn(&Error),
+    client_pool: Option<Arc<ClientPool>>,
 }
 
 /// The request timeout once shutdown has been requested. A command then has ten seconds, in which it may need
@@ -78,6 +80,7 @@ impl Connection {
             login: None,
             should_stop,
             on_delay: |_| (),
+            client_pool: None,
         }
     }
 
@@ -101,6 +104,25 @@ impl Connection {
     pub fn on_delay(mut self, report: fn(&Error)) -> Self {
         self.on_delay = report;
         self
+    }
+
+    /// Keeps the client of a dropped [`Cluster`] or [`Consumer`](crate::Consumer) for the next one, also in clones of
+    /// this connection. No consumer of it may join a group.
+    #[must_use]
+    pub fn with_client_pool(mut self) -> Self {
+        self.client_pool = Some(Arc::default());
+        self
+    }
+
+    /// Closes the clients that [`Self::with_client_pool`] has kept, so that the next request starts afresh.
+    pub fn close_idle_clients(&self) {
+        if let Some(pool) = &self.client_pool {
+            pool.close_idle();
+        }
+    }
+
+    pub(crate) fn client_pool(&self) -> Option<&ClientPool> {
+        self.client_pool.as_deref()
     }
 
     /// Reports the cause of a wait that has become long.

@@ -12,8 +12,8 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use crate::cluster::{create_consumer, fetch_committed, fetch_metadata, retry_without_coordinator};
 use crate::diagnostics::Diagnostics;
-use crate::login::Registration;
 use crate::native::{FetchQueue, Queue, QueueEvent};
+use crate::pool::Lease;
 use crate::{CommittedOffset, Connection, Error, Isolation, Message, Result, TopicPartition};
 
 /// Kafka consumer that reads manually assigned partitions or those that its group assigns.
@@ -24,7 +24,7 @@ pub struct Consumer {
     fetch_queue: RefCell<FetchQueue>,
     /// The queue of rebalances, errors and logs.
     queue: Queue,
-    _registration: Option<Registration>,
+    _lease: Lease,
     client: Arc<BaseConsumer<Diagnostics>>,
     /// Dropped after the queues and `client`.
     _closer: BackgroundCloser,
@@ -38,13 +38,19 @@ pub struct Consumer {
 ///
 /// Closing hangs forever if the client leaves its group before it has responded to an announced rebalance, as
 /// happens to a fenced member.
-struct BackgroundCloser(Option<Arc<BaseConsumer<Diagnostics>>>);
+pub(crate) struct BackgroundCloser(Option<Arc<BaseConsumer<Diagnostics>>>);
 
 /// The longest time that a rebalance or an error waits while there are no messages.
 const EVENT_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The maximum time to wait for a client to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl BackgroundCloser {
+    pub(crate) fn new(client: &Arc<BaseConsumer<Diagnostics>>) -> Self {
+        Self(Some(Arc::clone(client)))
+    }
+}
 
 impl Drop for BackgroundCloser {
     fn drop(&mut self) {
@@ -134,7 +140,7 @@ impl Consumer {
     ) -> Result<Self> {
         #[cfg(target_env = "gnu")]
         crate::heap::trim_periodically();
-        let (client, registration) = create_consumer(connection, Some(group), instance, isolation)?;
+        let (client, lease) = create_consumer(connection, Some(group), instance, isolation)?;
         let native_client = client.client().native_client();
         let (queue, fetch_queue) = Queue::consumer(native_client)
             .zip(FetchQueue::new(native_client))
@@ -145,8 +151,8 @@ impl Consumer {
         Ok(Self {
             fetch_queue: RefCell::new(fetch_queue),
             queue,
-            _registration: registration,
-            _closer: BackgroundCloser(Some(Arc::clone(&client))),
+            _lease: lease,
+            _closer: BackgroundCloser::new(&client),
             client,
             connection,
             has_fetched_metadata,
@@ -333,6 +339,13 @@ impl Consumer {
 
 impl Drop for Consumer {
     fn drop(&mut self) {
+        // The next user of the client expects no assignment, and no paused partition.
+        if self.connection.client_pool().is_some() {
+            let assignment = self.client.assignment().unwrap_or_default();
+            let _ = self.unassign();
+            let _ = self.client.resume(&assignment);
+        }
+
         // After a lost assignment, librdkafka would wait forever for the response to the rebalance.
         if self.is_assignment_lost() {
             let _ = self.unassign();

@@ -27,6 +27,7 @@ mod identity;
 mod login;
 mod native;
 mod partitioner;
+mod pool;
 mod producer;
 mod tls_files;
 

@@ -90,9 +90,6 @@
 //! `kafka_lag_messages`, `kafka_lag_age_seconds`, `kafka_lag_freshness_seconds` and
 //! `kafka_lag_offsets_total`, whose rate is the throughput of a topic.
 //!
-//! Each check connects again, and the Kafka library leaks 216 bytes for each client: 9 MB a day for five groups
-//! that are checked every 30 s. Give an exporter a memory limit and a supervisor, as the pod of dag-render(1) has.
-//!
 //! # Exit status
 //!
 //! 0 within the limits; 1 a limit is exceeded; 2 no such group (`no_such_group`) or topic (`no_such_topic`),
@@ -203,7 +200,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.unavailable("catching signals")?);
     let stop_signal = Arc::clone(&stop);
-    let connection = connection.with_stop_check(move || stop_signal.is_requested());
+    let mut connection = connection.with_stop_check(move || stop_signal.is_requested());
+    if args.watch.is_some() {
+        connection = connection.with_client_pool();
+    }
 
     let watch_interval = args.watch.map(Duration::from);
     let monitor = Monitor { query, captures, exporter, limits, hold_duration, watch_interval, stop };

@@ -107,6 +107,7 @@ impl Monitor {
             Err(error) => error,
         };
 
+        connection.close_idle_clients();
         let waits_for_brokers = self.watch_interval.is_some() && error.code() == "network";
         if let Some(exporter) = &self.exporter {
             exporter.publish(None, false);
@@ -160,6 +161,7 @@ impl Monitor {
         if self.exporter.is_some()
             && let Err(error) = &result
         {
+            connection.close_idle_clients();
             return Ok(vec![captures::STUCK.unknown("captures", &error.to_string())]);
         }
         result
