@@ -6,23 +6,31 @@ use std::sync::LazyLock;
 pub use regex::Regex;
 
 const MASK: &str = "***";
-/// The end of the name of a password.
-const NAME: &str = "(?:[Pp]assw(?:or)?d|PASSW(?:OR)?D)";
+/// The end of the name of a secret.
+const NAME: &str = "(?:[Pp]assw(?:or)?d|PASSW(?:OR)?D|[Pp]assphrase|PASSPHRASE|[Tt]oken|TOKEN|[Ss]ecret|SECRET|[Aa]pikey|\
+    (?:[Aa]pi|API|[Aa]ccess|ACCESS|[Ss]ecret|SECRET|[Pp]rivate|PRIVATE)(?:[_-]key|[_-]?Key|[_-]?KEY))";
+/// The last letters of each [`NAME`], and the character after it. A search for few words is much faster.
+const NAME_END: &str = r#"assw|ASSW|(?:phrase|PHRASE|oken|OKEN|ecret|ECRET|[_i-]key|Key|KEY)[=:"'\\]"#;
+/// The value of an HTTP header that is too long to be a word of a sentence.
+const CREDENTIAL: &str = "([A-Za-z0-9._~+/-]{16,}=*)";
 const URL_PASSWORD: &str = r#"://[^ \t/:@"]*:([^ \t/"\\]+)@"#;
 
 /// Matches each line that a built-in pattern may match. Most lines need only this search.
 ///
 /// The URL's pattern is here in full, since its parts are common: many lines have `://` or `"@timestamp"`.
-static SUSPECT: LazyLock<Regex> = LazyLock::new(|| compile(&format!("assw|ASSW|earer |{URL_PASSWORD}")));
+static SUSPECT: LazyLock<Regex> =
+    LazyLock::new(|| compile(&format!("{NAME_END}|earer |Basic |{URL_PASSWORD}")));
 
 /// The forms that are certain to be secrets. None takes a quote or half an escape out of a JSON string.
-static SECRETS: LazyLock<[Regex; 6]> = LazyLock::new(|| {
+static SECRETS: LazyLock<[Regex; 8]> = LazyLock::new(|| {
     [
         compile(URL_PASSWORD),
-        compile("[Bb]earer ([A-Za-z0-9._~+/-]{16,}=*)"),
+        compile(&format!("[Bb]earer {CREDENTIAL}")),
+        compile(r#"[Aa]uthorization[ :=\[\\"']+Basic ([A-Za-z0-9+/]+=*)"#),
+        compile(&format!("-{NAME}: {CREDENTIAL}")),
         compile(&format!(r#"{NAME}" ?: ?"((?:[^"\\]|\\.)+)""#)),
         compile(&format!(r#"{NAME}(?:=|\\" ?: ?)\\"([^"\\]+)"#)),
-        compile(&format!(r#"{NAME}='([^'"\\]+)"#)),
+        compile(&format!(r#"{NAME}(?:=|' ?: ?)'([^'"\\]+)"#)),
         compile(&format!(r#"{NAME}=([^ \t\n&"'\\]+)"#)),
     ]
 });
@@ -35,8 +43,8 @@ fn compile(pattern: &str) -> Regex {
     Regex::new(pattern).expect("a valid pattern")
 }
 
-/// Replaces the matches of the user's patterns, and then the certain forms of secrets: a URL's password, a bearer
-/// token, and the value of a field whose name ends in `password` or `passwd`.
+/// Replaces the matches of the user's patterns, and then the certain forms of secrets: a URL's password, the
+/// credentials in an HTTP header, and the value of a field whose name ends like that of a password, a token or a key.
 ///
 /// Of a pattern with a group, only the first group is replaced.
 #[inline]
@@ -142,11 +150,48 @@ mod tests {
     }
 
     #[test]
+    fn hides_the_value_after_each_name_in_each_notation() {
+        let names = "token access_token refreshToken GITHUB_TOKEN secret client_secret clientSecret JWT_SECRET api_key \
+            apikey apiKey APIKey x-api-key API_KEY APIKEY secret_key AWS_SECRET_ACCESS_KEY privateKey passphrase \
+            SSH_PASSPHRASE";
+        let notations = [
+            "GET /a?NAME=VALUE&page=2",
+            r#"login NAME="VALUE" user=ann"#,
+            "Client(NAME='VALUE')",
+            "{'NAME': 'VALUE', 'page': 2}",
+            r#"{"NAME":"VALUE","page":2}"#,
+            r#"{"body":"{\"NAME\": \"VALUE\"}"}"#,
+        ];
+
+        for name in names.split(' ') {
+            for notation in notations {
+                let line = notation.replace("NAME", name);
+                assert_eq!(apply(&[], &line.replace("VALUE", "k7-Qz")), line.replace("VALUE", "***"));
+            }
+        }
+    }
+
+    #[test]
+    fn hides_the_credentials_in_headers() {
+        for (line, expected) in [
+            ("> Authorization: Basic YW5uOnMz sent", "> Authorization: Basic *** sent"),
+            (r#"{"authorization":["Basic YW5uOnM="]}"#, r#"{"authorization":["Basic ***"]}"#),
+            ("X-Api-Key: 0123456789abcdef sent", "X-Api-Key: *** sent"),
+            ("PRIVATE-TOKEN: 0123456789-abcdef", "PRIVATE-TOKEN: ***"),
+        ] {
+            assert_eq!(apply(&[], line), expected);
+        }
+    }
+
+    #[test]
     fn leaves_what_only_speaks_of_secrets() {
         for line in [
             "Failed password for root from 192.0.2.7; invalid password: too short",
             "Bearer authentication failed for ann@example.org at https://shop.lan:8443/a@b",
             r#"{"message":"set password=","user":"ann","password_changed":"yes"}"#,
+            "token expired; failed to get secret: kube-system/registry-login; Basic authentication failed",
+            "key=7 cache_key=a partitionKey=b tokens=512 token_type=access secretName=tls",
+            r#"{"message":"invalid token","key":"a","automountServiceAccountToken":false}"#,
         ] {
             assert_eq!(apply(&[], line), line);
         }

@@ -63,12 +63,16 @@
 //! is parsed, so no field has it; of a pattern with a group, only the first group is replaced:
 //!
 //! ```console
-//! $ printf 'DEBUG cache hit\nGET /healthz\nINFO login token=s3cret\n' | log-parse --min-level info --drop /healthz --mask 'token=(\w+)' | jq -r .message
-//! INFO login token=***
+//! $ printf 'DEBUG cache hit\nGET /healthz\nINFO paid card=4111 token=s3cret\n' | log-parse --min-level info --drop /healthz --mask 'card=(\w+)' | jq -r .message
+//! INFO paid card=*** token=***
 //! ```
 //!
-//! Three forms are always masked: the password in a URL, a bearer token, and a value after a name that ends in `password`
-//! or `passwd`, as in `DB_PASSWORD=x` or `"password":"x"`.
+//! These are always masked:
+//!
+//! - the password in a URL
+//! - the value after a name that ends in `password`, `passwd`, `passphrase`, `token`, `secret`, `api_key`, `access_key`,
+//!   `secret_key` or `private_key`, as in `DB_PASSWORD=x`, `?token=x` or `"apiKey":"x"`
+//! - `Authorization: Basic`; and from 16 characters, a bearer token or the value of a header such as `X-Api-Key`
 //!
 //! # Fields
 //! `_id` is unique, and the same when a line is read again; it needs the output of log-tail. Names follow the

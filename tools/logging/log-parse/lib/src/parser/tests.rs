@@ -67,15 +67,15 @@ fn filters_drop_whole_events_and_count_them() {
     let options = Options {
         drop_patterns: vec![Regex::new("/healthz").unwrap()],
         min_level: Some(Level::Info),
-        mask_patterns: vec![Regex::new(r"token=(\w+)").unwrap()],
+        mask_patterns: vec![Regex::new(r"card=(\w+)").unwrap()],
         ..Options::default()
     };
 
-    let text = b"DEBUG a\n  detail\nGET /healthz\n{\"level\":20}\nno level\n  token=s3cret\n{\"msg\":\"token=s3cret\"}\n";
+    let text = b"DEBUG a\n  detail\nGET /healthz\n{\"level\":20}\nno level\n  card=s3cret\n{\"msg\":\"card=s3cret\"}\n";
     let (events, counts) = parse_all(options, text);
     assert_eq!(
         (&events[0]["message"], &events[1]["app"]),
-        (&json!("no level\n  token=***"), &json!({"msg": "token=***"}))
+        (&json!("no level\n  card=***"), &json!({"msg": "card=***"}))
     );
     assert_eq!((counts.lines, counts.events, counts.dropped_events, counts.joined_lines), (7, 2, 3, 2));
 }
