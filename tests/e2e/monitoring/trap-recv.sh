@@ -30,6 +30,10 @@ has_records() { [ "$(jq -s "map(select($1)) | length" "$OUT")" = "$2" ]; }
 refuses_public() { ! snmpinform -v2c -c public -r0 -t1 "$address" 7 $LINK_DOWN >/dev/null 2>&1; }
 send_v3() { "$1" -v3 -u bmc -l "${4:-authPriv}" -a SHA-256 -A "${3:-$AUTH}" -x AES -X "$PRIVACY" "${@:5}" "$address" '' "$2" 1.3.6.1.2.1.2.2.1.1.3 i 3; }
 
+expect 2 timeout 20 trap-recv --listen 127.0.0.1:0 --listen 0.0.0.0:0
+assert_stderr 'no --users given.* 0.0.0.0:0'
+proved "without a file of users, it listens only on loopback"
+
 cat >users.yaml <<'END'
 version: 1
 users:
@@ -94,7 +98,8 @@ sum=$(awk '!/^#/ {sub(/.*traps_/, ""); n[$1] = $2} END {print n["received_total"
 [ "$sum" = 0 ] || fail "the counts do not add up: $(cat counts)"
 ! grep -rE 'authpass|privpass' "$OUT" "$ERR" traps || fail "a secret was printed"
 
-start_receiver --listen 0.0.0.0:0
+echo '{version: 1, communities: [env:PUBLIC]}' >public.yaml
+start_receiver --listen 0.0.0.0:0 --users public.yaml
 port=$(sed -n 's/.*listening on 0.0.0.0://p' "$ERR")
 # A connected socket drops a response from another address. The inform has a Counter32 of five bytes, then a text.
 python3 - "$port" <<'END' || fail "the inform is not acknowledged from the address that it was sent to"

@@ -16,11 +16,12 @@
 //!
 //! ```sh
 //! $ trap-recv --users /etc/bareplane/traps.yaml --zabbix-file /var/log/snmptrap/snmptrap.log >/dev/null
-//! $ trap-recv --reject /var/log/odd-traps | jq -r 'select(.oid == "1.3.6.1.6.3.1.1.5.3") | .from'
+//! $ trap-recv --users /etc/bareplane/traps.yaml --reject /var/log/odd-traps | jq -r 'select(.oid == "1.3.6.1.6.3.1.1.5.3") | .from'
 //! ```
 //!
 //! # Users
-//! The file of `--users` names communities and SNMP v3 users:
+//! The file of `--users` names communities and SNMP v3 users. It is required unless each `--listen` is a loopback
+//! address, since any sender could otherwise raise or clear an alarm:
 //!
 //! ```yaml
 //! version: 1
@@ -78,7 +79,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
-use cli::{Answer, Context, Input, Out};
+use cli::{Answer, Context, Error, Input, Out};
 use listener::Listeners;
 use outputs::Outputs;
 use rate::{Rate, RateLimiter};
@@ -90,7 +91,7 @@ struct Args {
     /// Address to listen on; can be repeated; [::]:162 includes IPv6
     #[arg(long, value_name = "ADDRESS:PORT", default_value = "0.0.0.0:162")]
     listen: Vec<SocketAddr>,
-    /// Accept the users and communities in FILE [default: all communities, no users]
+    /// Accept the users and communities in FILE [default, only on loopback: all communities, no users]
     #[arg(long, value_name = "FILE")]
     users: Option<Input>,
     /// Append each trap to FILE, for Zabbix SNMP trap items
@@ -161,5 +162,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn load_users(args: &Args) -> cli::Result<Users> {
-    args.users.as_ref().map_or_else(|| Ok(Users::default()), Users::read)
+    if let Some(file) = &args.users {
+        return Users::read(file);
+    }
+
+    if let Some(address) = args.listen.iter().find(|address| !address.ip().to_canonical().is_loopback()) {
+        let reason =
+            format!("no --users given, so any sender that reaches {address} could raise or clear alarms");
+        return Err(Error::invalid("reading arguments", reason)
+            .hint("give --users a file such as {version: 1, communities: [env:COMMUNITY]}"));
+    }
+    Ok(Users::default())
 }
