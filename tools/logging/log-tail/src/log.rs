@@ -8,6 +8,7 @@ mod parking;
 mod search;
 #[cfg(test)]
 mod tests;
+mod unlisted;
 
 use std::collections::{HashMap, HashSet};
 use std::io::{self, ErrorKind};
@@ -18,6 +19,7 @@ use monitoring_records::LogLines;
 use serde::{Deserialize, Serialize};
 
 use self::adopt::{FileScan, FoundFile};
+use self::unlisted::UnlistedFiles;
 use crate::budget::FileBudget;
 use crate::directories::ListedFile;
 use crate::encoding::Encoding;
@@ -52,6 +54,8 @@ pub(crate) struct Log {
     /// The names of its rotated files that were learned, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) schemes: Vec<Scheme>,
+    #[serde(skip)]
+    unlisted_files: UnlistedFiles,
     /// Losses since the last scan.
     #[serde(skip)]
     losses: Losses,
@@ -115,6 +119,7 @@ impl Log {
             segments: Vec::new(),
             current_id: String::new(),
             schemes: Vec::new(),
+            unlisted_files: UnlistedFiles::default(),
             losses: Losses::default(),
             read_error: None,
             bytes_past_window: 0,
@@ -191,13 +196,14 @@ impl Log {
             unmatched_files.iter().map(|file| self.id_seed(file, index_of(file), options)).collect();
         let mut scan = FileScan::new(self, options);
         let listed_identities: HashSet<_> = files.iter().map(|file| file.inode.identity()).collect();
+        scan.log.unlisted_files.remove_listed(&listed_identities);
         // Second, the files that came and went between two scans are adopted: only the scanner's handle is left.
         for OpenedFile { age, file, identity } in opened {
             if listed_identities.contains(&identity) || indices.contains_key(&identity) {
                 continue;
             }
             let Some(file) = file else {
-                scan.log.losses.vanished_files += 1;
+                scan.log.unlisted_files.add(identity);
                 continue;
             };
 
@@ -232,6 +238,10 @@ impl Log {
 
         self.losses.changed_files += u64::from(self.update_completeness());
         self.release_files(options);
+
+        let timeout = if options.is_last { Duration::ZERO } else { DELETED_IDLE_TIMEOUT };
+        self.losses.vanished_files += self.unlisted_files.give_up(timeout);
+
         if options.closes_quiet_files {
             self.close_quiet_file(was_closed);
         }
@@ -261,7 +271,13 @@ impl Log {
         let is_pending =
             |segment: &Segment| segment.name.is_none() && !(segment.is_finished() && segment.is_gone);
         self.segments.iter().any(is_pending)
+            || self.has_unlisted_files()
             || self.is_active && self.segments.iter().all(Segment::is_finished)
+    }
+
+    /// Whether a file that only the scanner has seen is neither found nor given up.
+    pub(crate) fn has_unlisted_files(&self) -> bool {
+        !self.unlisted_files.is_empty()
     }
 
     /// Closes the oldest deleted file that has unread bytes, and returns their number.
@@ -359,12 +375,13 @@ impl Log {
 
     /// Whether all of the log's files are deleted, and all of its lines were delivered.
     pub(crate) fn is_finished(&self) -> bool {
-        !self.is_active && self.segments.iter().all(Segment::is_finished)
+        !self.is_active && !self.has_unlisted_files() && self.segments.iter().all(Segment::is_finished)
     }
 
     /// Whether it has no open file and no line that is known to be undelivered.
     pub(crate) fn is_settled(&self) -> bool {
         !self.is_active
+            && !self.has_unlisted_files()
             && self.segments.iter().all(|segment| {
                 segment.file.is_none() && segment.name.is_none() && segment.unread_bytes() == 0
             })

@@ -140,6 +140,11 @@ impl<'a> Tailer<'a> {
 
     pub(crate) fn run(mut self) -> cli::Result {
         let follow_result = self.follow().and_then(|()| self.spool_deleted_files());
+        // The state does not hold these files, so no later run could report them.
+        if self.state.logs.iter().any(Log::has_unlisted_files) {
+            self.scan(true);
+        }
+
         let result = self.sink.finish(follow_result, &self.state, &self.stop);
         let Losses { bytes, truncations, vanished_files, .. } = self.losses;
         let summary = format!(

@@ -52,7 +52,9 @@ impl<'a> FileScan<'a> {
         }
 
         let file = decompress(file, self.options.temp_dir)?;
-        let bytes = file.metadata()?.len();
+        let content = Inode::from_metadata(&file.metadata()?);
+        let bytes = content.bytes;
+        let is_archive = content.identity() != inode.identity();
         if bytes == 0 && !is_current {
             self.settle_empty_segment();
             return Ok(());
@@ -92,6 +94,9 @@ impl<'a> FileScan<'a> {
         let Some(id_seed) = id_seed else { return Ok(()) };
         if !is_current {
             self.settle_empty_segment();
+        }
+        if is_archive {
+            self.log.unlisted_files.remove_compressed();
         }
         if name.is_none() {
             self.unlinked.push(self.log.segments.len());

@@ -31,17 +31,27 @@ fn scan_under(limit: u64, log: &mut Log) -> Losses {
 }
 
 fn scan_listed(limit: u64, log: &mut Log, files: &[ListedFile]) -> Losses {
+    scan_with_scanner(limit, log, files, Vec::new(), false)
+}
+
+fn scan_with_scanner(
+    limit: u64,
+    log: &mut Log,
+    files: &[ListedFile],
+    opened: Vec<OpenedFile>,
+    is_last: bool,
+) -> Losses {
     let temp_dir = log.path.parent().unwrap().to_owned();
     let options = ScanOptions {
         host: "h",
         temp_dir: &temp_dir,
         from_end: false,
         max_deleted_bytes: u64::MAX,
-        is_last: false,
+        is_last,
         closes_quiet_files: false,
         budget: FileBudget::new(limit),
     };
-    Losses { changed_files: 0, ..log.scan(files, &options, Vec::new(), &mut |_, error| panic!("{error}")) }
+    Losses { changed_files: 0, ..log.scan(files, &options, opened, &mut |_, error| panic!("{error}")) }
 }
 
 fn read_all_lines(log: &mut Log) -> String {
@@ -254,6 +264,53 @@ fn a_rotation_after_the_listing_is_no_truncation() {
     assert_eq!(read_under(LOWEST_LIMIT, &mut log), "");
     assert_eq!(scan_under(LOWEST_LIMIT, &mut log), Losses::default());
     assert_eq!(read_under(LOWEST_LIMIT, &mut log), "two\nthree\n");
+}
+
+/// Returns a log whose second file only the scanner has seen, since it became `a.log.1` after the directory was listed.
+fn log_with_unlisted_file() -> (tempfile::TempDir, Log) {
+    let (dir, mut log) = parked_log(&[("a.log", b"one\n")]);
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "one\n");
+    fs::rename(&log.path, dir.path().join("a.log.2")).unwrap();
+    fs::write(&log.path, "two\n").unwrap();
+    let identity = Inode::from_metadata(&log.path.metadata().unwrap()).identity();
+    let seen = vec![OpenedFile { age: Age::Current, file: None, identity }];
+
+    let mut directories = Directories::default();
+    directories.files_of(&dir.path().join("another.log"), &[], &[]);
+    fs::rename(&log.path, dir.path().join("a.log.1")).unwrap();
+    let files = directories.files_of(&log.path, &[], &[]);
+
+    assert_eq!(scan_with_scanner(LOWEST_LIMIT, &mut log, &files, seen, false), Losses::default());
+    assert!(log.needs_scans());
+    (dir, log)
+}
+
+fn scan_last(log: &mut Log) -> Losses {
+    let files = Directories::default().files_of(&log.path, &[], &[]);
+    scan_with_scanner(LOWEST_LIMIT, log, &files, Vec::new(), true)
+}
+
+#[test]
+fn a_new_file_that_one_listing_misses_is_no_loss() {
+    let (_dir, mut log) = log_with_unlisted_file();
+    assert_eq!(scan_last(&mut log), Losses::default());
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "two\n");
+}
+
+#[test]
+fn an_unlisted_file_that_returns_compressed_is_no_loss() {
+    let (dir, mut log) = log_with_unlisted_file();
+    fs::write(dir.path().join("a.log.1.gz"), gzip(b"two\n")).unwrap();
+    fs::remove_file(dir.path().join("a.log.1")).unwrap();
+    assert_eq!(scan_last(&mut log), Losses::default());
+    assert_eq!(read_under(LOWEST_LIMIT, &mut log), "two\n");
+}
+
+#[test]
+fn an_unlisted_file_that_stays_away_is_a_loss() {
+    let (dir, mut log) = log_with_unlisted_file();
+    fs::remove_file(dir.path().join("a.log.1")).unwrap();
+    assert_eq!(scan_last(&mut log), Losses { vanished_files: 1, ..Losses::default() });
 }
 
 #[test]
