@@ -69,6 +69,15 @@ elastic_do GET /logs-web-shop/_mapping | jq_check '[.. | objects | select(has("t
 elastic_do GET /_data_stream >/dev/null 2>&1 || elastic_do GET /logs-web-shop | jq_check 'keys[0] | startswith(".ds-logs-web-shop-")' >/dev/null || fail "it is no data stream"
 proved "3,000 events with varying field names, types and lengths are all indexed and found"
 
+# As text, 60 is above 500 and 1000 is below it. `took` is a keyword, and a number only in odd events.
+expect 0 wait_for_hits logs-web-shop 2499 'app.ms:>500'
+expect 0 wait_for_hits 'logs-*-shop' 22 'app.ms:[95 TO 105]'
+expect 0 wait_for_hits logs-web-shop 5 'took:<10'
+expect 0 wait_for_hits logs-orders-shop 1 'app.name70:>8'
+expect 0 es-query --user admin --password env:PASSWORD --ca-file elastic/tls/ca.crt --url "$ELASTIC" --index logs-web-shop 'app.ms:(>=9 AND <1500)'
+assert_records 'map(.app.ms) | sort == [range(9; 1500)]'
+proved "es-query compares numbers as numbers in fields without a numeric type"
+
 proxy() {
   curl -sSf -u "admin:$PASSWORD" -X "$1" "http://127.0.0.1:$port$2" ${3:+-H 'content-type: application/json' --data "$3"}
 }

@@ -72,6 +72,8 @@ expect 0 wait_for_hits logs-web-shop $((3000 - huge_terms)) 'message:order'
 expect 0 wait_for_hits logs-web-shop 1 'app.name7:7'
 expect 0 wait_for_hits logs-web-shop $((3000 - huge_terms)) 'kubernetes.labels.app:b'
 expect 0 wait_for_hits logs-orders-shop 1000 'app.ms:>=2000'
+expect 2 wait_for_hits logs-web-shop '>0' 'app.ms:>500'
+assert_stderr 'app.ms: it has no numeric type'
 expect 1 wait_for_hits logs-orders-shop '>3000' 'message:order' 10s
 opensearch_do GET /_data_stream/logs-web-shop | jq_check '.data_streams[0].template == "bareplane-web"' >/dev/null || fail "the data stream does not use the bareplane-web template"
 opensearch_do GET /logs-web-shop/_mapping | jq_check '[.. | objects | select(has("type") and (.type | type == "string"))] | length < 20' >/dev/null || fail "application fields are added to the mapping"

@@ -12,6 +12,10 @@
 //!
 //! The query has the Lucene syntax of the server: words, `field:value`, `AND`, `OR`, `NOT`.
 //!
+//! A range of numbers, such as `app.ms:>500`, compares numbers even if the field is indexed as text, like those of `app`.
+//! Elasticsearch then reads each document that the rest of the query matches, so add `--since`. `OpenSearch` cannot, and
+//! the status is 2: give the field a type with es-setup(1). To compare text, quote the bounds: `version:["1.10" TO "1.9"]`.
+//!
 //! `--expect` only checks the number of documents. It asks again until the number is right or
 //! `--timeout` is over: new documents are found after about a second.
 //!
@@ -23,6 +27,7 @@
 // `_count` until the result satisfies an `expect::ExpectedCount`.
 mod coverage;
 mod expect;
+mod ranges;
 
 use std::process::ExitCode;
 use std::time::{Duration as Span, Instant, SystemTime};
@@ -37,10 +42,11 @@ use serde_json::{Value, json};
 
 use crate::coverage::Coverage;
 use crate::expect::ExpectedCount;
+use crate::ranges::UntypedFields;
 
 /// Number of documents in each page of a scroll.
 const PAGE_SIZE: u64 = 1000;
-/// Interval between `_count` requests with `--expect`.
+/// Interval between counts with `--expect`.
 const POLL_INTERVAL: Span = Span::from_millis(500);
 /// If the time limit interrupts a request, the previous count is used, provided it is at most this old.
 const MAX_COUNT_AGE: Span = Span::from_secs(10);
@@ -72,6 +78,14 @@ struct Args {
 #[derive(Deserialize)]
 struct CountResponse {
     count: u64,
+    #[serde(flatten)]
+    coverage: Coverage,
+}
+
+/// The response to a search that only counts.
+#[derive(Deserialize)]
+struct TotalResponse {
+    hits: Hits,
     #[serde(flatten)]
     coverage: Coverage,
 }
@@ -110,7 +124,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limits = RunContext::with_timeout(*args.timeout)?;
     let client = args.server.client(&limits)?;
     warn_about_level(args.query.as_deref().unwrap_or_default());
-    warn_about_range(args.query.as_deref().unwrap_or_default());
     match args.expect {
         Some(expect) => wait_for_count(args, expect, &client, &limits),
         None => print_documents(args, &client, out),
@@ -135,19 +148,6 @@ fn warn_about_level(query: &str) {
     }
 }
 
-/// Warns about a range in `app`. The server compares a flattened field as text, and finds nothing for an open range.
-fn warn_about_range(query: &str) {
-    let mut terms = query.split([' ', '(', ')']).filter_map(|term| term.split_once(':'));
-    if let Some((field, _)) =
-        terms.find(|(field, value)| field.starts_with("app.") && value.starts_with(['<', '>', '[', '{']))
-    {
-        cli::warn_with_hint(
-            format!("{field} is compared as text, unless the stream gives it a type"),
-            "filter the output with jq, or add the field to `fields` of es-setup(1)",
-        );
-    }
-}
-
 fn build_query(args: &Args) -> Value {
     let mut filter = Vec::new();
     // For Elasticsearch, an empty query matches nothing.
@@ -163,17 +163,33 @@ fn build_query(args: &Args) -> Value {
     json!({"bool": {"filter": filter}})
 }
 
+fn find_untyped_fields(args: &Args, client: &ApiClient) -> cli::Result<UntypedFields> {
+    UntypedFields::find(args.query.as_deref().unwrap_or_default(), &args.index, client)
+}
+
+fn count_documents(args: &Args, client: &ApiClient) -> cli::Result<CountResponse> {
+    let index_url = client.url_of(&format!("/{}", percent_encode(&args.index, "*,")));
+    let untyped_fields = find_untyped_fields(args, client)?;
+    if untyped_fields.is_empty() {
+        let body = json!({"query": build_query(args)});
+        return client.query(&Request::post_json(&format!("{index_url}/_count"), body.to_string()));
+    }
+
+    // `_count` takes no runtime fields.
+    let mut body = json!({"query": build_query(args), "size": 0, "track_total_hits": true});
+    untyped_fields.add_to(&mut body);
+    let request = Request::post_json(&format!("{index_url}/_search"), body.to_string());
+    let response: TotalResponse = client.query(&request).map_err(|error| untyped_fields.explain(error))?;
+    Ok(CountResponse { count: response.hits.total.value, coverage: response.coverage })
+}
+
 fn wait_for_count(
     args: &Args,
     expect: ExpectedCount,
     client: &ApiClient,
     limits: &RunContext,
 ) -> cli::Result {
-    let url = client.url_of(&format!("/{}/_count", percent_encode(&args.index, "*,")));
-    let fetch_count = || -> cli::Result<(CountResponse, Instant)> {
-        let body = json!({"query": build_query(args)}).to_string();
-        Ok((client.query(&Request::post_json(&url, body))?, Instant::now()))
-    };
+    let fetch_count = || count_documents(args, client).map(|response| (response, Instant::now()));
     let is_timed_out = || Instant::now() + POLL_INTERVAL >= limits.deadline;
     let is_settled =
         |response: &CountResponse| expect.matches(response.count) && response.coverage.gap().is_none();
@@ -201,12 +217,14 @@ fn wait_for_count(
 }
 
 fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Result {
-    let body = json!({
+    let mut body = json!({
         "query": build_query(args),
         "size": args.limit.min(PAGE_SIZE),
         "sort": [{"@timestamp": {"order": "asc", "unmapped_type": "date", "numeric_type": "date_nanos"}}],
         "track_total_hits": true,
     });
+    let untyped_fields = find_untyped_fields(args, client)?;
+    untyped_fields.add_to(&mut body);
 
     let url = client.url_of(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
     let mut gap = None;
@@ -215,7 +233,8 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
         gap = gap.take().or(serde_json::from_str::<Coverage>(body.get()).unavailable(&context)?.gap());
         serde_json::from_str(body.get()).unavailable(&context)
     };
-    let mut page = read_page(client.query(&Request::post_json(&url, body.to_string()))?)?;
+    let first_page = client.query(&Request::post_json(&url, body.to_string()));
+    let mut page = read_page(first_page.map_err(|error| untyped_fields.explain(error))?)?;
     let total_hits = page.hits.total.value;
 
     let mut printed_count = 0;

@@ -53,7 +53,8 @@
 //! # Fields
 //! Templates fit the events of log-parse. `message` is searched by words, and times have nanoseconds.
 //! `app` (what programs log) and the labels of pods are one field each, so that no event is refused for
-//! a type: `app.order:7` finds a value, but numbers are treated as text. If `fields` gives types to
+//! a type: `app.order:7` finds a value. A range of numbers needs a type, except in es-query(1) with Elasticsearch.
+//! If `fields` gives types to
 //! parts of `app`, its other parts are stored but not searchable. All other fields are keywords.
 //!
 //! The annotations and namespace labels that Fluentd and Fluent Bit add are one field each too. If an earlier release
