@@ -17,9 +17,10 @@
 //!
 //! # Ids
 //! The field `_id` is the id of the document; log-parse sets it. Events without one get one, which
-//! stays the same when a batch of `--into` is sent again. So an event is stored only once. In a data
-//! stream a duplicate is possible right after a rollover, because the server checks only the newest
-//! index.
+//! stays the same when a batch of `--into` is sent again. So an index stores an event only once.
+//!
+//! A data stream checks only its newest index. If it rolls over after it has stored an event and before that is sent
+//! again, it has two documents with this `_id`. efk-ship cannot look for the first: a shipper's login may not read logs.
 //!
 //! # Retries
 //! After 429, 502, 503, 504 or a broken connection the request is sent again, after 0.2 s, 0.4 s, … up

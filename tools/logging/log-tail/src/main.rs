@@ -66,8 +66,8 @@
 //! until deleted files take half of their limit.
 //!
 //! Without `--until`, a damaged batch or state is renamed to `NAME.damaged` and counted as lost, and so is a missing
-//! batch. Without its state, log-tail reads all files again; efk-ship stores no line twice. `STATE.reserve` holds
-//! 768 KiB, with which the spool drains after something else has filled the disk.
+//! batch. Without its state, log-tail reads all files again; efk-ship skips the lines that the newest index has.
+//! `STATE.reserve` holds 768 KiB, with which the spool drains after something else has filled the disk.
 //!
 //! Without `--into` a line is done when the reader has taken it from the pipe.
 //!
