@@ -1,6 +1,7 @@
 #!/bin/bash
 # A control plane that was cut off sends no false alarm when its network returns, neither through a real Zabbix nor around
-# it. The heartbeat works without its key, from the first time that the host has reached the API.
+# it. The heartbeat works without its key, from the first time that the host has reached the API. A failure during an
+# outage of Zabbix is sent afterwards.
 # Commands: bareplane monitor, zbx-sync.
 # Weight: 1
 # Needs: root, need_zabbix
@@ -19,7 +20,12 @@ export -f reconnect
 cd "$WORK" && reporter_isolate && reporter_up
 ip rule add preference 10 lookup local && ip rule delete preference 0
 api_port=$(sed 's|.*:\([0-9]*\).*|\1|' zabbix/url)
-all_ports=("$(cat zabbix/port)" "$api_port" 8000)
+all_ports=("$(cat zabbix/port)" "$api_port" 8000 22)
+
+# The SSH port of the other hosts.
+for address in 11 31 32 33; do ip address add 10.77.0.$address/32 dev lo; done
+python3 -m http.server 22 &>/dev/null &
+within 20 is_listening 22
 
 # etcd has no quorum while the file `no-quorum` exists. The network returns after the command whose name is in `returns-after`.
 rm commands/zbx-send
@@ -62,6 +68,15 @@ reconnect
 has_heartbeat() { run 0 && [ -s /run/bareplane-monitor/heartbeat ]; }
 within 120 has_heartbeat
 proved "the heartbeat passes without its key, and a host that has never reached the API reports no outage"
+
+cut_off "$(cat zabbix/port)" && touch outage
+run 3 && run 3 && run 3
+rm outage && run 3
+reconnect
+within 120 run_until_message '^Problem: during an outage of Zabbix: .*/shop'
+within 120 run_until_message '^Resolved.*/shop'
+: >messages
+proved "a failure that begins and ends while Zabbix is away is sent afterwards, and ends"
 
 touch outage
 within 120 run_until_message '^Problem: .*/shop'

@@ -92,7 +92,8 @@
 //! the logs; they check that the log servers respond instead. The status is 0 if Zabbix has the result, else 3.
 //!
 //! It counts in /run how long each problem has lasted, and sends only those that are due. A run counts only if the host could
-//! reach Zabbix before and after its checks, so what it saw while it was cut off raises nothing.
+//! reach Zabbix before and after its checks, so what it saw while it was cut off raises nothing. While Zabbix is away and
+//! at least half of the other hosts accept connections to their SSH port, it keeps the alarms that become due, and sends them later.
 //!
 //! If Zabbix refuses three runs in a row, says that it has no database, or has sent no heartbeat for four minutes, that control
 //! plane itself tells the recipients of `monitoring.notify`, and again when Zabbix is back. bareplane-alarms(7) explains each alarm.

@@ -154,7 +154,7 @@ impl CheckResult {
             id: problem_id(&format!("{name} {} {identity}", zabbix::level(is_urgent)), tracker),
             title: format!("{name}: {}", text.lines().next().unwrap_or_default()),
             text: format!("{}: {text}", zabbix::level(is_urgent)),
-            area: "",
+            area: String::new(),
             check: name.to_owned(),
             object: object.to_owned(),
             namespace: String::new(),

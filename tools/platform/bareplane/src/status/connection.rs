@@ -1,12 +1,15 @@
 //! Tells whether a run of `monitor` was connected to Zabbix from its start.
 //!
 //! A host that is cut off finds that etcd has no quorum and that no server is up. If the network returns during such a run,
-//! its values arrive. So a run counts only if Zabbix could be reached both before and after its checks.
+//! its values arrive. So a run counts only if Zabbix could be reached both before and after its checks. While Zabbix
+//! is away, the other hosts show whether this one is cut off.
 
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::Duration;
 
+use platform::{Host, Platform, Role};
 use values::Address;
 
 use super::probes::RATES_DIR;
@@ -16,6 +19,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Longer than zbx-send waits for new items. A delivery that takes this long has waited for the network.
 const MAX_DELIVERY_TIME: Duration = Duration::from_secs(20);
+
+/// The number of other hosts that show whether this one is cut off.
+const MAX_PEERS: usize = 8;
 
 /// The connection to Zabbix at the start of a run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,6 +38,19 @@ pub(super) enum Connection {
 pub(super) fn is_open(server: impl ToSocketAddrs) -> bool {
     let mut addresses = server.to_socket_addrs().into_iter().flatten();
     addresses.any(|address| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).is_ok())
+}
+
+/// Whether at least half of the other hosts accept a connection to their SSH port, which every role has open.
+pub(super) fn reaches_peers(platform: &Platform, host: &Host) -> bool {
+    let peers = platform.hosts.iter().filter(|peer| peer.name != host.name && !peer.has_role(Role::Monitor));
+    let servers = peers.filter_map(|peer| Some((peer.addresses().next()?, peer.ssh.port))).take(MAX_PEERS);
+
+    thread::scope(|scope| {
+        let attempts: Vec<_> = servers.map(|server| scope.spawn(move || is_open(server))).collect();
+        let peer_count = attempts.len();
+        let results = attempts.into_iter().map(|attempt| attempt.join().unwrap_or(false));
+        2 * results.filter(|is_reached| *is_reached).count() >= peer_count
+    })
 }
 
 fn is_zabbix_open(server: &str) -> bool {

@@ -19,6 +19,7 @@ mod heartbeat;
 pub(crate) mod host;
 mod http;
 mod line;
+mod missed;
 pub(crate) mod monitor;
 mod operation;
 mod output;

@@ -14,6 +14,7 @@ use serde_json::Value;
 use super::connection::{self, Connection};
 use super::heartbeat::{self, Outage};
 use super::host::{Caller, Prober, Settings};
+use super::missed::MissedAlarms;
 use super::operation::Operation;
 use super::probes::{Probes, RATES_DIR};
 use super::problems::{Counter, Situation};
@@ -28,6 +29,8 @@ use crate::remote::RemoteArgs;
 const CHECK_TIMEOUT: Duration = Duration::from_secs(40);
 /// The item by which one host says why another is silent or out of order.
 const EXCUSE_KEY: &str = "bareplane.excuse";
+const HOST_STATE: &str = "host-problems";
+const CLUSTER_STATE: &str = "cluster-problems";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct MonitorArgs {
@@ -64,7 +67,9 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
         &StatusArgs { remote: RemoteArgs::for_hints(&args.commands), pipeline: Vec::new(), timeout: None };
 
     let connection = Connection::before_checks(&endpoint.server);
-    let is_reporter = reports_for_cluster(platform, host);
+    let was_among_peers = connection != Connection::Unbroken && connection::reaches_peers(platform, host);
+    // A control plane that has stood in during an outage reports until Zabbix has what it saw.
+    let is_reporter = reports_for_cluster(platform, host) || State::has_missed_alarms(CLUSTER_STATE);
     let caller = if is_reporter { Caller::Reporter } else { Caller::Standby };
     let settings =
         Settings::new(platform, caller, args.remote.commands_dir(), [CHECK_TIMEOUT, CHECK_TIMEOUT / 3])?;
@@ -72,6 +77,8 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     if let Some(reason) = process::requested_reason() {
         return Err(Error::unavailable("running the checks", reason));
     }
+
+    let is_outage_of_zabbix = was_among_peers && connection::reaches_peers(platform, host);
 
     let survey = |scope| Survey { args, platform, probes, scope };
     let own = reports_to_send(&survey(Scope::Host(&name)), &name);
@@ -90,15 +97,18 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     let mut alarms = |host: &str, reports: &[Report], state_name: &str| {
         let (mut state, counter) = State::load(state_name, connection);
         let situation = Situation { counter, operation: &operation, is_working_time };
-        let values = problems::values(host, reports, &situation, &mut state.tracker);
+        if is_outage_of_zabbix {
+            state.record_outage(reports, &situation);
+        }
+        let values = state.values(host, reports, &situation);
         states.push(state);
         values
     };
 
-    values.extend(alarms(&name, &own, "host-problems"));
+    values.extend(alarms(&name, &own, HOST_STATE));
     if is_reporter {
         values.extend(excuses_of_unready_nodes(platform, &cluster));
-        values.extend(alarms(&platform.zabbix_cluster_host(), &cluster, "cluster-problems"));
+        values.extend(alarms(&platform.zabbix_cluster_host(), &cluster, CLUSTER_STATE));
         values.extend(heartbeat::values(platform));
     }
 
@@ -110,7 +120,7 @@ pub(crate) fn run(args: &MonitorArgs, out: &mut Out) -> Result {
     let delivery = send(&values, &endpoint.server, &platform.psk_identity());
     let delivery_time = if delivery.is_ok() { Some(sent_at.elapsed()) } else { None };
     if connection.after_delivery(delivery_time) {
-        states.iter().for_each(State::save);
+        states.iter_mut().for_each(State::note_delivery);
     }
 
     let result = delivery.and_then(|delivery| require_lists(&delivery, &endpoint.server));
@@ -188,6 +198,7 @@ fn watch_zabbix(
 struct State {
     path: PathBuf,
     tracker: Tracker,
+    missed: MissedAlarms,
 }
 
 impl State {
@@ -207,11 +218,30 @@ impl State {
         } else {
             Counter::Zabbix
         };
-        (Self { path, tracker }, counter)
+        let missed = MissedAlarms::load(&path);
+        (Self { path, tracker, missed }, counter)
     }
 
-    fn save(&self) {
-        if let Err(error) = self.tracker.save(&self.path) {
+    fn has_missed_alarms(name: &str) -> bool {
+        !MissedAlarms::load(&Path::new(RATES_DIR).join(name)).is_empty()
+    }
+
+    fn record_outage(&mut self, reports: &[Report], situation: &Situation) {
+        let situation = Situation { counter: Counter::Host, ..*situation };
+        if let Err(error) = self.missed.record(reports, &situation, &self.tracker) {
+            cli::warn(error.to_string());
+        }
+    }
+
+    fn values(&mut self, host: &str, reports: &[Report], situation: &Situation) -> Vec<Value> {
+        let mut alarms = problems::evaluate(reports, situation, &mut self.tracker);
+        self.missed.add_to(&mut alarms);
+        alarms.values(host)
+    }
+
+    fn note_delivery(&mut self) {
+        let saved = self.tracker.save(&self.path);
+        if let Err(error) = saved.and(self.missed.note_delivery()) {
             cli::warn(error.to_string());
         }
     }

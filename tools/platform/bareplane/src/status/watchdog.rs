@@ -138,7 +138,7 @@ impl Watchdog<'_> {
                 return Ok(());
             }
             let body =
-                "Zabbix processes the checks again. A failure that began and ended meanwhile is not reported.";
+                "Zabbix processes the checks again. It now gets the failures that the hosts have seen meanwhile.";
             self.send(channel, &Message { status: "Resolved", title: TITLE, body, started_at: Timestamp::now() })?;
             channel
                 .markers()

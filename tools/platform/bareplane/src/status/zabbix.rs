@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cli::{Context, Error, Result};
 use process::{ProcessExit, RunOptions, RunOutput};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// The time that zbx-send gets beside its wait for new items.
@@ -27,7 +28,7 @@ pub(super) fn plain_title(title: &str) -> String {
 }
 
 /// The triggers that a check's summary gets.
-#[derive(Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Triggers {
     /// One for each level, and one for a check that has stopped running.
@@ -51,17 +52,19 @@ pub(super) fn summary(host: &str, check: &str, is_urgent: Option<bool>, text: &s
 }
 
 /// A problem, as Zabbix gets it.
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Notice {
     pub(super) id: String,
     pub(super) title: String,
     pub(super) text: String,
     /// The area that must have been checked for it to end.
-    pub(super) area: &'static str,
+    pub(super) area: String,
     pub(super) check: String,
     pub(super) object: String,
     pub(super) namespace: String,
     pub(super) is_urgent: bool,
     /// How many runs must see it, and within which time.
+    #[serde(skip)]
     pub(super) delay: (u8, &'static str),
 }
 

@@ -225,7 +225,7 @@ impl Group<'_> {
                 listing(&self.members)
             ),
             title,
-            area: self.members.first().map_or("rollouts", |member| member.area),
+            area: self.members.first().map_or("rollouts", |member| member.area).to_owned(),
             check: check.to_owned(),
             object: object.to_owned(),
             namespace: namespaces

@@ -62,7 +62,7 @@ fn notice(problem: &Problem, stranded: &[&Problem]) -> Notice {
         id: problem.id(),
         title: impact + &problem.title(),
         text: problem.text() + &groups::listing(&down),
-        area: problem.rule.area.unwrap_or(problem.area),
+        area: problem.rule.area.unwrap_or(problem.area).to_owned(),
         check: problem.finding.check.clone(),
         object: problem.object(),
         namespace: problem.namespace().unwrap_or_default().to_owned(),
@@ -162,7 +162,7 @@ fn raise(notices: Vec<Notice>, situation: &Situation, tracker: &mut Tracker) -> 
     for mut notice in notices {
         let entry = tracker.entry(&notice.id);
         entry.see();
-        notice.area.clone_into(&mut entry.area);
+        entry.area.clone_from(&notice.area);
 
         let has_lasted = match situation.counter {
             Counter::Host => entry.has_lasted(notice.delay.0),
@@ -214,13 +214,8 @@ fn unchecked_areas(reports: &[Report]) -> BTreeSet<&'static str> {
     reports.iter().filter(is_unchecked).map(|report| report.area).collect()
 }
 
-/// Returns the discovery, the list and the alarms' values for a Zabbix host.
-pub(super) fn values(
-    host: &str,
-    reports: &[Report],
-    situation: &Situation,
-    tracker: &mut Tracker,
-) -> Vec<Value> {
+/// Counts one run, and returns what it has to send.
+pub(super) fn evaluate(reports: &[Report], situation: &Situation, tracker: &mut Tracker) -> Alarms {
     tracker.begin_run();
     let problems = collect(reports);
     let (notices, mut present) = decide(&problems, situation, tracker);
@@ -238,11 +233,35 @@ pub(super) fn values(
     let mut list: BTreeSet<_> = unchecked_areas.iter().map(|area| format!("unchecked={area}")).collect();
     let ids = tracker.raised().chain(present.iter().map(String::as_str));
     list.extend(ids.take(MAX_LISTED).map(str::to_owned));
+    Alarms { notices, list }
+}
 
-    let items = ProblemItems::OF_PLATFORM;
-    let values = notices.iter().map(|notice| items.value(host, &notice.id, &notice.text));
-    [items.discovery(host, &notices), zabbix::value(host, LIST_KEY, &json!(list).to_string())]
-        .into_iter()
-        .chain(values)
-        .collect()
+/// What one run sends to a Zabbix host.
+pub(super) struct Alarms {
+    /// The alarms that are open or due.
+    pub(super) notices: Vec<Notice>,
+    /// The IDs of all that is wrong, and the areas that could not be checked.
+    list: BTreeSet<String>,
+}
+
+impl Alarms {
+    pub(super) fn is_listed(&self, id: &str) -> bool {
+        self.list.contains(id)
+    }
+
+    /// Adds an alarm whose runs were counted earlier, unless this run has it too.
+    pub(super) fn add(&mut self, notice: Notice) {
+        if self.notices.iter().all(|own| own.id != notice.id) {
+            self.list.insert(notice.id.clone());
+            self.notices.push(Notice { delay: period(1), ..notice });
+        }
+    }
+
+    /// Returns the discovery, the list and the alarms' values.
+    pub(super) fn values(&self, host: &str) -> Vec<Value> {
+        let items = ProblemItems::OF_PLATFORM;
+        let list = zabbix::value(host, LIST_KEY, &json!(self.list).to_string());
+        let values = self.notices.iter().map(|notice| items.value(host, &notice.id, &notice.text));
+        [items.discovery(host, &self.notices), list].into_iter().chain(values).collect()
+    }
 }

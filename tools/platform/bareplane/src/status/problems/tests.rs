@@ -46,12 +46,8 @@ impl History {
         let reports: Vec<_> = findings.iter().map(|finding| report(finding.as_ref())).collect();
         let operation = &self.planned_hosts.clone().map_or(Operation::None, Operation::Running);
         for _ in 0..count {
-            let values = values(
-                "h",
-                &reports,
-                &Situation { counter: Counter::Host, operation, is_working_time: !self.is_night },
-                &mut self.tracker,
-            );
+            let situation = Situation { counter: Counter::Host, operation, is_working_time: !self.is_night };
+            let values = evaluate(&reports, &situation, &mut self.tracker).values("h");
             let [discovery, list] = [0, 1].map(|index| values[index]["value"].as_str().unwrap());
 
             for row in serde_json::from_str::<Vec<Value>>(discovery).unwrap() {

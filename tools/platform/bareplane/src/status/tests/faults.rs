@@ -236,7 +236,7 @@ fn a_slow_check_keeps_the_alarms_of_its_area_open_and_pages_nobody() {
             operation: &operation::Operation::None,
             is_working_time: true,
         };
-        let values = problems::values("cp1", &reports, &situation, &mut tracker::Tracker::default());
+        let values = problems::evaluate(&reports, &situation, &mut tracker::Tracker::default()).values("cp1");
         let [raised, list] = [0, 1].map(|index| values[index]["value"].as_str().unwrap());
         assert!(list.contains(&format!("unchecked={area}")), "{check}: {list}");
         let raised: Vec<serde_json::Value> = serde_json::from_str(raised).unwrap();
