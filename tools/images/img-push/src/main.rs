@@ -35,7 +35,8 @@
 //!
 //! `--sign-key` pushes the image by its digest, signs it as img-sign(1) does, and sets the tag last. So no tag names an
 //! unsigned image, even if the run is killed. A local image is refused if a file or its configuration holds that key, or a
-//! password of `COSIGN_PASSWORD` or `--login` with 16 characters or more. The content of archives is not searched.
+//! password of `COSIGN_PASSWORD` or `--login` with 16 characters or more. The search opens ZIP and tar archives, such as
+//! jars, and files compressed by gzip, bzip2, xz or zstd, also inside each other.
 //!
 //! # Exit status
 //! 0 the image is at every destination; 1 a digest is not the expected one (`digest_mismatch`), the tag
@@ -44,8 +45,10 @@
 //! again to send the rest.
 
 // `run` opens the source once, then runs one `CopyJob` per destination and combines their results into the
-// exit status.
+// exit status. Before a signed push, `secrets` passes each file to `search`, which opens it through `archives`.
+mod archives;
 mod job;
+mod search;
 mod secrets;
 
 use std::path::PathBuf;
@@ -59,7 +62,7 @@ use image_signatures::PrivateKey;
 use oci::ImageLocation;
 
 use crate::job::CopyJob;
-use crate::secrets::Secret;
+use crate::search::Secret;
 
 #[derive(Parser)]
 #[command(version)]
