@@ -131,10 +131,27 @@ mkdir charts/apps charts/eu
 echo 'image: {repository: '"$image"'}' >charts/eu/values.yaml
 echo 'spec: {source: {path: basket, helm: {valueFiles: [../eu/values.yaml]}}}' >charts/apps/eu.yaml
 commit_and_push charts "an environment outside the chart"
-update 0 && assert_runs 2.2.0
-assert_stderr 'eu/values.yaml has no version of its own'
+update 2 && assert_runs 2.0.1 eu/values.yaml
+assert_stderr 'eu/values.yaml would change too.*no version of its own'
+expect 2 edit -- helm-bump apply --image "$image:2.2.0" $values
+assert_stderr 'eu/values.yaml would change too'
+echo '# helm-bump: follow' >>charts/eu/values.yaml
+echo 'replicaCount: 5' >charts/basket/values-new.yaml
+commit_and_push charts "one environment follows, and another is new"
+update 2 && assert_runs 2.0.1 basket/values-new.yaml
+assert_stderr 'values-new.yaml would change too'
+expect 0 edit -- helm-bump promote --image "$image" --from $values basket/values-new.yaml
+update 0 && assert_runs 2.2.0 && assert_runs 2.2.0 eu/values.yaml && assert_runs 2.0.1 basket/values-new.yaml
 [ "$(tags_of_releases)" = $((count + 1)) ] || fail "the release has no tag of its own"
-proved "a plan tags nothing, a release does; an Argo CD application that follows the edited file is named"
+proved "a plan tags nothing, a release does; it reaches an environment without a version only if that asks for it"
+
+echo 'replicaCount: 2' | tee charts/eu/{us,tuning}.yaml >/dev/null
+echo 'spec: {source: {path: basket, helm: {valueFiles: [../eu/us.yaml, ../eu/tuning.yaml]}}}' >charts/apps/us.yaml
+commit_and_push charts "an application with two files"
+expect 0 edit -- helm-bump release --chart basket --image "$image:2.0.1" eu/us.yaml && assert_runs 2.0.1 eu/us.yaml
+echo 'replicaCount: 6' >charts/basket/values-late.yaml
+commit_and_push charts "an environment that does not hold up the rollback below"
+proved "a release may go to the lower file of one application"
 
 # The guide allows 1.5.0 in production, which was renamed above.
 git -C charts mv basket/values-{prod,live}.yaml && commit_and_push charts "the former name"
@@ -147,4 +164,5 @@ expect 0 env -C charts bash -eo pipefail -c "$(grep -A 1 '^helm-bump status' "$R
 { echo "repositories: $image" && cat charts/new.pub; } >charts/trusted-keys.pem && rm charts/new.{key,pub}
 commit_and_push charts "only the new key"
 expect 0 edit -- helm-bump rollback --image "$image:2.2.0" $values && assert_runs 2.0.1
+assert_runs 2.0.1 basket/values-late.yaml
 proved "the guide's commands allow a withdrawn release, and sign with a new key what a rollback needs"

@@ -8,6 +8,7 @@ use oci::{Digest, Reference};
 
 use crate::change::{self, Change, now};
 use crate::chart::ChartEdits;
+use crate::environments::Purpose;
 use crate::file::EditedFile;
 use crate::helm::{Helm, Overrides, RenderMode};
 use crate::history::History;
@@ -222,7 +223,8 @@ impl<'a> Environment<'a> {
         )?;
 
         if files.iter().any(|file| file.is_changed() && !file.is_chart) {
-            environments::check_others(&files, &self.helm, &image)?;
+            let purpose = if action == Action::Restored { Purpose::Rollback } else { Purpose::Release };
+            environments::check_others(&files, &self.helm, &image, purpose)?;
             if !self.change.deploy(&self.file, &self.image, &mut self.history, action, release)? {
                 return Ok(Answer::No);
             }

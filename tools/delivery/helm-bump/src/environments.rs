@@ -16,8 +16,29 @@ use crate::{image, releases};
 /// The directories of a chart that hold no values of an environment.
 const NON_VALUES_DIRECTORIES: [&str; 6] = ["templates", "charts", "crds", "ci", "tests", "examples"];
 
+/// The line by which a values file without a version asks for that of the files below it.
+const FOLLOW_MARKER: &str = "# helm-bump: follow";
+
 /// The values files that an environment puts over its chart's defaults, the strongest last.
 type Layers = Vec<PathBuf>;
+
+/// The reason for an edit, which decides whether it may reach an environment that has no version of its own.
+#[derive(Clone, Copy)]
+pub(crate) enum Purpose {
+    /// A release or a promotion is for one environment.
+    Release,
+    /// An edit may be of a chart that is only published, so it stops only for the applications of Argo CD.
+    Edit,
+    /// A rollback must not wait, and takes the bad release from those that have inherited it too.
+    Rollback,
+}
+
+/// The treatment of an environment that inherits the edited version, and lacks [`FOLLOW_MARKER`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Inheritance {
+    Allowed,
+    Refused,
+}
 
 /// Returns the YAML files in and below a directory, without hidden ones and the directories of these names.
 pub(crate) fn yaml_files(directory: &Path, skipped_directories: &[&str]) -> Vec<PathBuf> {
@@ -83,28 +104,48 @@ fn application_layers(chart: &Path) -> Vec<Layers> {
     applications
 }
 
-/// Fails if the edit of an image reaches an environment that sets its own version. Warns about those that follow.
-pub(crate) fn check_others(files: &[EditedFile], helm: &Helm, image: &Reference) -> cli::Result<()> {
+/// Fails if the edit of an image reaches an environment that has not asked for it.
+pub(crate) fn check_others(
+    files: &[EditedFile],
+    helm: &Helm,
+    image: &Reference,
+    purpose: Purpose,
+) -> cli::Result<()> {
     let changed_files = || files.iter().filter(|file| file.is_changed());
     let edits: Overrides =
         changed_files().filter_map(|file| Some((file.path.clone()?, file.edited_text.clone()))).collect();
     let charts = changed_files().filter_map(|file| helm.find_chart(file, &edits));
     for chart in charts.map(|chart| chart.directory().to_owned()).collect::<BTreeSet<_>>() {
         let defaults = chart.join("values.yaml");
-        let mut environments = BTreeSet::from_iter(application_layers(&chart));
-        if edits.contains_key(&defaults) {
-            let is_in_application = |path: &PathBuf| environments.iter().any(|layers| layers.contains(path));
-            let others: Vec<_> =
-                values_files(&chart, helm).into_iter().filter(|path| !is_in_application(path)).collect();
-            environments.extend(others.into_iter().map(|path| vec![path]));
+        let applications = BTreeSet::from_iter(application_layers(&chart));
+        let edits_defaults = edits.contains_key(&defaults);
+        let is_edited =
+            |layers: &Layers| edits_defaults || layers.iter().any(|path| edits.contains_key(path));
+
+        let mut environments: BTreeSet<Layers> = applications.clone();
+        environments.retain(is_edited);
+        if edits_defaults {
+            let is_in_application = |path: &PathBuf| applications.iter().any(|layers| layers.contains(path));
+            let others = values_files(&chart, helm).into_iter().filter(|path| !is_in_application(path));
+            environments.extend(others.map(|path| vec![path]));
         }
 
+        // A file that only one application uses is that application's, even below another, such as one with secrets.
+        let is_for_one_application = !edits_defaults && environments.len() == 1;
         for layers in &environments {
             let is_intended =
                 layers.last().is_none_or(|last| files.iter().any(|file| file.path.as_ref() == Some(last)));
-            if !is_intended && layers.iter().chain([&defaults]).any(|path| edits.contains_key(path)) {
-                check_environment(&chart, layers, &edits, helm, image)?;
+            if is_intended {
+                continue;
             }
+
+            let inheritance = match purpose {
+                _ if is_for_one_application => Inheritance::Allowed,
+                Purpose::Rollback => Inheritance::Allowed,
+                Purpose::Edit if !applications.contains(layers) => Inheritance::Allowed,
+                Purpose::Edit | Purpose::Release => Inheritance::Refused,
+            };
+            check_environment(&chart, layers, &edits, helm, image, inheritance)?;
         }
     }
 
@@ -117,6 +158,7 @@ fn check_environment(
     edits: &Overrides,
     helm: &Helm,
     image: &Reference,
+    inheritance: Inheritance,
 ) -> cli::Result<()> {
     let read = |path: &PathBuf| EditedFile::read(&Input::File(relative_to_current(path)));
     let layers: Vec<_> = layers.iter().map(read).collect::<cli::Result<_>>()?;
@@ -151,11 +193,9 @@ fn check_environment(
         .zip(&after)
         .any(|(old, new)| old.tag == new.tag && new.tag != image.tag && image.tag.is_some());
     let own_helm = helm.with_layers(chart, []);
-    for layer in layers
-        .iter()
-        .rev()
-        .take_while(|layer| !layer.path.as_ref().is_some_and(|path| edits.contains_key(path)))
-    {
+    let is_edited = |layer: &EditedFile| layer.path.as_ref().is_some_and(|path| edits.contains_key(path));
+    let upper_layers = layers.rsplit(is_edited).next().unwrap_or_default();
+    for layer in upper_layers {
         has_own_version |= image::sets_version(layer, own_helm.find_chart(layer, edits).as_ref(), image)?;
     }
 
@@ -166,9 +206,24 @@ fn check_environment(
         )));
     }
 
+    let is_marked = |layer: &EditedFile| layer.body().lines().any(|line| line.trim() == FOLLOW_MARKER);
+    if upper_layers.iter().any(is_marked) {
+        return Ok(());
+    }
+
+    let hint = format!(
+        "give it a tag and digest of its own, as `helm-bump promote` does; if it should follow, add the line `{FOLLOW_MARKER}`"
+    );
+    // An encrypted file can take neither a version nor the marker.
+    let has_only_secrets = upper_layers.iter().all(|layer| yaml::edit::is_sops_encrypted(layer.body()));
+    if inheritance == Inheritance::Refused && !has_only_secrets {
+        let reason = format!("{change}, since it has no version of its own");
+        return Err(Error::invalid("checking the other environments", reason).hint(hint));
+    }
+
     cli::warn_with_hint(
         format!("{} has no version of its own, and follows to {}", file.name, list(&after)),
-        "if it is another environment, `helm-bump promote` gives it one",
+        hint,
     );
     Ok(())
 }

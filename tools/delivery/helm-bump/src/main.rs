@@ -110,7 +110,14 @@
 //!
 //! Every edit of an image also renders the chart's other environments: the values files in its directory, and the
 //! `valueFiles` of the repository's Argo CD applications. If one that has its own tag or digest would change, nothing is
-//! written. One without follows the edited file, with a warning.
+//! written.
+//!
+//! A file without a version inherits that of the edited file, so `release` and `promote` write nothing then either. Give
+//! it a tag and digest, as `promote` does. If it should follow, for example because it is the chart's only environment,
+//! add the line `# helm-bump: follow` to it.
+//!
+//! `apply` stops only for an Argo CD application whose file you have not named, and names the other files that follow.
+//! A rollback also takes the bad release from those that have inherited it. A file that SOPS has encrypted always follows.
 //!
 //! # Verification
 //! If a values file is inside a chart and `helm` is installed, `--image` runs `helm template` before and after
@@ -207,6 +214,7 @@ use crate::assign::Assignment;
 use crate::change::Change;
 use crate::chart::{Bump, ChartEdits};
 use crate::deploy::Environment;
+use crate::environments::Purpose;
 use crate::file::EditedFile;
 use crate::helm::{Helm, RenderMode};
 use crate::history::History;
@@ -492,7 +500,7 @@ fn edit_and_record(args: &ApplyArgs, change: &mut Change) -> cli::Result<Option<
 
     let files = edit(edits, &images, files, &helm)?;
     for image in &images {
-        environments::check_others(&files, &helm, image)?;
+        environments::check_others(&files, &helm, image, Purpose::Edit)?;
     }
 
     let is_allowed = deploy::record_edits(change, &files, &edits.chart, &helm, &images)?;
