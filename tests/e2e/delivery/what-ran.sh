@@ -85,3 +85,10 @@ expect 0 bump main release 1.5.0
 as_person main revert --no-edit HEAD
 expect 1 bump main release 1.5.0
 proved "a full disk changes nothing, a retry gives the same result, and a commit that was not pushed has not run"
+
+expect 0 bump main rollback 1.5.0 && assert_runs main 1.0.0
+git -C charts pull -q origin main
+git -C charts push -q --force origin "$(git -C charts commit-tree -m 'start again' 'HEAD^{tree}'):refs/heads/main"
+expect 1 bump main release 1.5.0
+assert_stderr '1.5.0 is withdrawn'
+proved "a rollback that names a reverted release withdraws it beyond a force push"

@@ -149,7 +149,9 @@ impl<'a> Environment<'a> {
         let timeline = &mut self.history.timeline;
         if timeline.withdrawals().iter().any(|withdrawal| withdrawal.is_meant_by(&self.named)) {
             cli::info(format!("{} is already rolled back", self.args.image));
-            return Ok(Answer::Yes);
+            // After a revert, only Git's history has the withdrawal, and that may be rewritten.
+            self.change.record(&self.file, &self.history)?;
+            return self.change.write(&[], false, out);
         }
 
         let runs = format!("{} has {}", self.file.name, releases::reference(&self.image, running)?);
