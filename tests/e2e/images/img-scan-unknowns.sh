@@ -16,6 +16,8 @@ advisory CVE-2026-1 Ubuntu:24.04:LTS openssl 3.0.13-0ubuntu3.5 '.ecosystem_speci
 advisory CVE-2026-2 Chainguard curl 8.1.0-r1 '.package.purl = "pkg:apk/chainguard/curl?arch=x86_64"'
 advisory CVE-2026-2 Chainguard curl 8.1.0-r3 '.package.purl = "pkg:apk/chainguard/curl?arch=aarch64"'
 advisory CVE-2026-3 Maven org.springframework:spring-web 6.0.0
+advisory CVE-2026-4 Maven io.ratpack:ratpack-core 1.7.5
+advisory CVE-2026-5 Maven com.google.zxing:core 3.0.0
 expect 0 vulndb-build -o db --osv feed.ndjson
 
 mkdir -p chiselled/{etc,var/lib/chisel,app}
@@ -34,7 +36,13 @@ expect 0 scan_curl aarch64
 assert_records '.[0].want == "8.1.0-r3"'
 proved "each architecture has its own fix"
 
-mkdir jars && touch A.class
+mkdir jars gradle && touch A.class
+for name in ratpack-core-1.7.{0,5} core-1.0; do python3 -m zipfile -c "gradle/$name.jar" A.class; done
+expect 0 img-scan --db db tree:gradle
+assert_records 'map(select(.check) | [.check, .file, .want]) == [["CVE-2026-4", "ratpack-core-1.7.0.jar", "1.7.5"]]'
+assert_records 'last | .sets[0].packages == 2 and .guessed == ["core-1.0.jar"]'
+proved "a jar that does not reveal its group is matched by an artifact that names its project, and by no other"
+
 for name in spring-web-6.1.0 unheard-of-1.0; do python3 -m zipfile -c jars/$name.jar A.class; done
 expect 0 img-scan --db db tree:jars
 assert_records 'last | .sets[0].packages == 1 and .guessed == ["unheard-of-1.0.jar"]'

@@ -10,7 +10,7 @@ use records::Severity;
 
 use crate::advisory::Advisory;
 use crate::aliases::{AliasIndex, is_cve, is_shared_alias};
-use crate::ecosystem::lookup_names;
+use crate::ecosystem::{is_named_after_group, lookup_names, name_without_group};
 use crate::encoding::Writer;
 use crate::feed::FeedError;
 use crate::module_streams::{infer_streams, module_component};
@@ -300,7 +300,12 @@ impl<'a> Index<'a> {
                     self.sources.entry(sources_key(package.distro, binary)).or_default().insert(package.name);
                 }
             }
-            for name in lookup_names(package.kind, package.name) {
+
+            let mut names = lookup_names(package.kind, package.name);
+            if package.kind == PackageType::Maven && is_named_after_group(package.name) {
+                names.push(name_without_group(package.name));
+            }
+            for name in names {
                 let mentions = self.mentions.entry(package_key(package.kind, package.distro, &name));
                 // Most packages are mentioned once.
                 let mentions = mentions.or_insert_with(|| Vec::with_capacity(1));

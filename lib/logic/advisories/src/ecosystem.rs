@@ -205,6 +205,20 @@ pub(crate) fn lookup_names(kind: PackageType, name: &str) -> Vec<String> {
     std::iter::once(name).chain(lowercase_name).collect()
 }
 
+/// Returns the name under which a Maven artifact is found without its group, given `GROUP:ARTIFACT`.
+pub fn name_without_group(name: &str) -> String {
+    let artifact = name.split_once(':').map_or(name, |(_, artifact)| artifact);
+    format!(":{artifact}")
+}
+
+/// Whether a Maven artifact starts with the name of its project, as `io.ratpack:ratpack-core` does. Only such an
+/// artifact is indexed without its group: many projects have a `core` or a `common`.
+pub(crate) fn is_named_after_group(name: &str) -> bool {
+    let Some((group, artifact)) = name.split_once(':') else { return false };
+    let project = artifact.split(['-', '_']).next().unwrap_or(artifact);
+    group.split(['.', '-']).any(|part| part == project)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

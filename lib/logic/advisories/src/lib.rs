@@ -47,6 +47,7 @@ mod time;
 pub use advisory::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 pub use build::{Builder, BuiltDatabase};
 pub use database::{Database, NotAffectedReason, VulnerabilityMatch};
+pub use ecosystem::name_without_group;
 pub use malware::is_malware;
 pub use packed::PackedAdvisory;
 #[doc(hidden)]

@@ -38,6 +38,10 @@
 //! similar names. `matched` names the database entry. With `--base`, `in_base` marks packages of the
 //! base image.
 //!
+//! The coordinates of a Java archive without Maven metadata are guessed. If no feed knows them, it is matched by its
+//! artifact alone, with the groups that it is named after: `ratpack-core-1.7.0.jar` is `io.ratpack:ratpack-core`, but
+//! `core-1.0.jar` is not `com.google.zxing:core`.
+//!
 //! A distribution's verdict holds for the language packages that it owns, such as urllib3 in `python3-urllib3`.
 //! If it has fixed the vulnerability, or reports it for its own package, the finding is `not_applicable`, and
 //! `waived` says why. If it tracks its package but not this vulnerability, the finding has no fixed version.
@@ -79,8 +83,9 @@
 //!
 //! `--allow-gaps` accepts all of these. Two more fields leave the status 0:
 //!
-//! - `guessed`: Java archives without Maven metadata, whose guessed coordinates no feed knows. They may be free of
-//!   vulnerabilities or misnamed, so they are not counted as checked
+//! - `guessed`: Java archives without Maven metadata, which no feed knows by their guessed coordinates or their
+//!   artifact. Feeds list only libraries with advisories, so most have none; but they may be renamed, and are not
+//!   counted as checked
 //! - `exploited_data`: the state of the feed `kev`, which scan-gate's policy may need
 //!
 //! # Exceptions

@@ -44,7 +44,11 @@ impl Scanner<'_> {
             else {
                 continue;
             };
-            let vuln_matches = self.database.find_vulnerabilities(&identity)?;
+            let vuln_matches = if self.is_unconfirmed_guess(packages[0])? {
+                self.database.find_vulnerabilities(&without_group(&identity))?
+            } else {
+                self.database.find_vulnerabilities(&identity)?
+            };
             let owner =
                 if vuln_matches.is_empty() { None } else { owning_package(&distro_packages, packages) };
             let verdict = owner.map(|owner| DistroVerdict::read(self.database, owner)).transpose()?;
@@ -184,7 +188,9 @@ impl Scanner<'_> {
             let Some(advisory_type) = self.advisory_type(package) else { continue };
             let distro = if package.kind.is_distro() { package.distro.as_deref() } else { None };
             let (count, advisory_types) = groups.entry((package.kind, distro)).or_default();
-            if self.is_unconfirmed_guess(package)? {
+            if self.is_unconfirmed_guess(package)?
+                && !self.database.has_entries_for(&without_group(package))?
+            {
                 guessed.push(package.location.clone());
             } else {
                 *count += 1;
@@ -239,6 +245,11 @@ impl Scanner<'_> {
             || self.database.data_state(package.kind, None, self.now, self.max_age).0 != DataState::None;
         Ok(is_guess && has_data() && !self.database.has_entries_for(package)?)
     }
+}
+
+/// Returns a Java archive as the database finds it if its group is unknown.
+fn without_group(package: &Package) -> Package {
+    Package { name: advisories::name_without_group(&package.name), ..package.clone() }
 }
 
 /// Returns the distribution package that owns a language package at all of its locations.
