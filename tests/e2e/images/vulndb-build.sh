@@ -41,6 +41,20 @@ vulndb-build -o zip.db --osv ghsa=all.zip >zip.json 2>/dev/null
 [ "$(grep -o '"by_ecosystem":{[^}]*}' one.json)" = "$(grep -o '"by_ecosystem":{[^}]*}' zip.json)" ] || fail "the zip holds something else"
 proved "a zip of the entries gives the same counts"
 
+python3 - <<'PY'
+import json, zipfile
+
+affected = [{"package": {"ecosystem": "npm", "name": "large"}, "versions": ["1.0.0"]}]
+entry = json.dumps({"id": "CVE-2026-9999", "details": "x" * (20 << 20), "affected": affected})
+with open("large.json", "w") as file:
+    file.write(entry)
+with zipfile.ZipFile("all.zip", "a", zipfile.ZIP_DEFLATED) as archive:
+    archive.write("large.json")
+PY
+expect 0 vulndb-build -o large.db --osv zipped=all.zip --osv single=large.json
+assert_stderr '2002 entries = 2002 in the database'
+proved "an entry of 20 MiB is in the database, from a zip and from a file"
+
 cp one.db kept.db
 echo '{"id":' >two/advisories/broken.json
 status=0

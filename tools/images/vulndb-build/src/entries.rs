@@ -15,10 +15,7 @@ use serde_json::Value;
 
 use crate::tree::FeedFile;
 
-/// Size limit of one entry. The largest real ones, from SUSE, have several megabytes.
-const MAX_ENTRY_BYTES: u64 = 16 << 20;
-
-/// Size limit of a file with many entries that is read into memory, such as the Debian tracker's.
+/// Size limit of a file, or a member of a zip archive, that is read into memory.
 pub(crate) const MAX_FILE_BYTES: u64 = 1 << 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,10 +167,7 @@ fn read_file(format: FeedFormat, path: &Path) -> Result<ParsedFile> {
         });
     }
 
-    let has_many_entries =
-        format != FeedFormat::Rustsec && !(format == FeedFormat::Osv && is_single_entry(&extension));
-    let (bytes, sha256) =
-        read_decoded(path, if has_many_entries { MAX_FILE_BYTES } else { MAX_ENTRY_BYTES })?;
+    let (bytes, sha256) = read_decoded(path, MAX_FILE_BYTES)?;
 
     // Reject a truncated list entirely: the missing part may hold the most important entries.
     if let Err(error) = parse_entries(format, &extension, &bytes, &mut entries) {
@@ -296,7 +290,7 @@ fn decode_utf8(bytes: &[u8]) -> std::result::Result<&str, FeedError> {
     std::str::from_utf8(bytes).map_err(|_| "it is not UTF-8".into())
 }
 
-/// Parses each member of a zip archive as one entry of at most [`MAX_ENTRY_BYTES`].
+/// Parses each member of a zip archive as one entry.
 #[cfg(not(minimal_build))]
 fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
     let mut archive = zip::ZipArchive::new(BufReader::new(File::open(path)?))?;
@@ -310,17 +304,14 @@ fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
         }
 
         let mut bytes = Vec::new();
-        let parse_result = match file.take(MAX_ENTRY_BYTES + 1).read_to_end(&mut bytes) {
-            Ok(length) if length as u64 > MAX_ENTRY_BYTES => {
-                Err(format!("it is larger than {MAX_ENTRY_BYTES} bytes").into())
+        let entry = match file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes) {
+            Ok(length) if length as u64 > MAX_FILE_BYTES => {
+                Entry::damaged(member, 1, &bytes, format!("it is larger than {MAX_FILE_BYTES} bytes").into())
             }
-            Ok(_) => parse_osv(&extension, &bytes),
-            Err(error) => {
-                entries.push(Entry::damaged(member, 1, &bytes, error.to_string().into()));
-                continue;
-            }
+            Ok(_) => Entry::new(member, 1, &bytes, parse_osv(&extension, &bytes)),
+            Err(error) => Entry::damaged(member, 1, &bytes, error.to_string().into()),
         };
-        entries.push(Entry::new(member, 1, &bytes, parse_result));
+        entries.push(entry);
     }
 
     Ok(())
