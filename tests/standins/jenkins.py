@@ -121,7 +121,13 @@ class Handler(http_stub.Handler):
             with (STATE / "built").open("a") as build_log:
                 print(body, file=build_log)
             end = parameters_sent.get("END", "SUCCESS")
+            if end == "UNLISTED":
+                return self.respond(200, "")
             build = {"number": len(BUILDS) + 1, "queue": len(BUILDS) + 101, "asked": time.monotonic(), "parameters": parameters_sent}
+            if end == "LOST_FAILURE":
+                # The build has failed before the client can look for it.
+                BUILDS.append(build | {"end": "FAILURE", "asked": build["asked"] - 2 * LOG_SECONDS})
+                return self.hang_up()
             BUILDS.append(build | {"end": "SUCCESS" if end == "LOST" else end})
             if end == "LOST":
                 # The build is queued, but the response is lost.

@@ -96,6 +96,15 @@ cancel_by_signal 8 api/8/logText
 jq_check -s '.[0].result == "aborted"' ended >/dev/null || fail "$(cat ended)"
 proved "a signal cancels the build, whether queued or running"
 
+for count in 1 2; do
+  expect 1 run shop/api --param RUN=9 --param END=LOST_FAILURE --idempotency-param RUN --follow --out log
+  [ "$(grep -c 'RUN=9' state/built)" = $count ] || fail "run $count has led to these builds: $(cat state/built)"
+done
+expect 3 jenkins-run --url "http://127.0.0.1:$PORT" --user story --password env:PASSWORD --every 200ms --retry-timeout 1s \
+  --job shop/api --param RUN=10 --param END=UNLISTED --idempotency-param RUN
+assert_stderr 'accepted the request, but lists no build'
+proved "a run whose own build fails at once starts no second one; an accepted request is not reported as rejected"
+
 wait "$HUDSON_START_PID" || fail "Hudson does not start: $(tail -n 3 hudson.err)"
 HUDSON=$(cat "$WORK/hudson/url")
 hudson_job lines 'for n in 1 2 3 4 5; do echo "$n: grün → €€€ $WHO"; sleep 0.7; done; printf "no line end"'

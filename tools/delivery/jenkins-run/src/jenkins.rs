@@ -282,12 +282,16 @@ impl JenkinsClient<'_> {
         Ok(self.builds()?.iter().find(|build| build.queue_id == Some(id)).map(|build| build.number))
     }
 
-    /// Finds a build with this parameter value that is queued, running, or has a result that `is_good`
-    /// accepts.
+    /// Returns the number of the newest build; 0 if there is none.
+    pub(crate) fn last_build_number(&self) -> Result<u64> {
+        Ok(self.builds()?.iter().map(|build| build.number).max().unwrap_or(0))
+    }
+
+    /// Finds a build with this parameter value that is queued, or that `is_wanted` accepts.
     pub(crate) fn find_existing(
         &self,
         parameter: &(String, String),
-        is_good: impl Fn(BuildResult) -> bool,
+        is_wanted: impl Fn(&Build) -> bool,
     ) -> Result<Option<ExistingBuild>> {
         // Read the queue first: an item that leaves it in the meantime appears among the builds.
         let path = "/queue/api/json?tree=items[id,task[url],actions[parameters[name,value]]]";
@@ -302,8 +306,8 @@ impl JenkinsClient<'_> {
         }
 
         let mut builds = self.builds()?.into_iter();
-        let existing_build = builds
-            .find(|build| has_parameter(&build.actions, parameter) && build.result().is_none_or(&is_good));
+        let existing_build =
+            builds.find(|build| has_parameter(&build.actions, parameter) && is_wanted(build));
         Ok(existing_build.map(|build| ExistingBuild {
             build_ref: BuildRef::Started(build.number),
             actions: build.actions,

@@ -91,6 +91,30 @@ fn is_success(result: BuildResult, allow_unstable: bool) -> bool {
     result == BuildResult::Success || result == BuildResult::Unstable && allow_unstable
 }
 
+/// The state of this run's request for a build.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RequestState {
+    /// No request was sent, or the server has rejected each.
+    NotAccepted,
+    /// The response to a request was lost.
+    Unconfirmed,
+    /// The server has accepted a request without naming its queue item.
+    Accepted,
+}
+
+impl RequestState {
+    /// Returns the error for a run that has found no build within `--retry-timeout`.
+    fn timeout_error(self, context: String) -> Error {
+        let reason = match self {
+            Self::NotAccepted => return Error::unavailable(context, "the server accepts no builds"),
+            Self::Unconfirmed => "the server did not confirm the request, and lists no build for it",
+            Self::Accepted => "the server accepted the request, but lists no build for it",
+        };
+        Error::unavailable(context, reason)
+            .hint("the build may still start; run this again with the same parameters to find it")
+    }
+}
+
 /// Triggers a build, or finds the one that `--idempotency-param` identifies. Returns its reference, which is
 /// `None` if the server does not report it, and whether the build existed before.
 fn start_or_attach(
@@ -105,13 +129,17 @@ fn start_or_attach(
     let mut crumb = Vec::new();
     // Whether this run has sent a build request, whatever the response. A build that is found afterwards is its own.
     let mut has_triggered = false;
-    // Whether the server has accepted a request without naming its queue item. The loop then only looks for the build.
-    let mut is_accepted = false;
+    let mut state = RequestState::NotAccepted;
+    let last_earlier_build = if idempotency_key.is_some() { jenkins.last_build_number()? } else { 0 };
 
     loop {
+        // An earlier run's failed build is repeated, but this run's own is its result.
+        let is_wanted = |build: &crate::jenkins::Build| {
+            let is_own = has_triggered && build.number > last_earlier_build;
+            is_own || build.result().is_none_or(|result| is_success(result, args.allow_unstable))
+        };
         if let Some(idempotency_key) = idempotency_key
-            && let Some(existing_build) =
-                jenkins.find_existing(idempotency_key, |result| is_success(result, args.allow_unstable))?
+            && let Some(existing_build) = jenkins.find_existing(idempotency_key, is_wanted)?
         {
             if let Some(differing_name) = existing_build.differing_parameter(&parameters)
                 && !has_triggered
@@ -126,12 +154,12 @@ fn start_or_attach(
             return Ok((Some(existing_build.build_ref), !has_triggered));
         }
 
-        if !is_accepted {
+        if state != RequestState::Accepted {
             let response = jenkins.trigger(&parameters, job, &crumb);
             has_triggered = true;
             match response {
                 Ok(TriggerResponse::Queued(id)) => return Ok((Some(BuildRef::Queued(id)), false)),
-                Ok(TriggerResponse::Accepted) if idempotency_key.is_some() => is_accepted = true,
+                Ok(TriggerResponse::Accepted) if idempotency_key.is_some() => state = RequestState::Accepted,
                 Ok(TriggerResponse::Accepted) if !args.follow => return Ok((None, false)),
                 Ok(TriggerResponse::Accepted) => {
                     return Err(Error::invalid(
@@ -162,6 +190,7 @@ fn start_or_attach(
                 // The build may have started; the next lookup by the idempotency parameter finds it.
                 Err(error) if error.kind() == FaultKind::Unavailable && idempotency_key.is_some() => {
                     cli::warn(error.to_string());
+                    state = RequestState::Unconfirmed;
                 }
                 Err(error) if error.kind() == FaultKind::Unavailable => {
                     return Err(error.hint(
@@ -173,7 +202,7 @@ fn start_or_attach(
         }
 
         if started_at.elapsed() > *args.retry_timeout {
-            return Err(Error::unavailable(context, "the server accepts no builds"));
+            return Err(state.timeout_error(context));
         }
         wait_for_next_poll(jenkins, args)?;
     }
