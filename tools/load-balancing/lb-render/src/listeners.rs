@@ -23,6 +23,8 @@ pub(crate) struct ListenerSetup {
     health_check_port: Option<u16>,
     /// Whether it leads to the add-on traefik, with `cluster.failover: fast`.
     is_fast_ingress: bool,
+    /// The node port at which that Traefik reports that it is stopping.
+    ping_port: Option<u16>,
     check_interval_s: usize,
     servers: Vec<Server>,
 }
@@ -44,6 +46,9 @@ impl ListenerSetup {
         let is_fast_ingress =
             platform.cluster.failover == Failover::Fast && platform.addon_listeners().iter().any(is_traefik);
         let checks = servers.len() * if is_fast_ingress { 2 } else { 1 };
+        // The only worker serves to the end. It would otherwise be out for a moment whenever its Traefik is replaced.
+        let ping_port =
+            if is_fast_ingress && servers.len() > 1 { plain_ingress_port(platform) } else { None };
 
         Ok(Self {
             name: listener.name.clone(),
@@ -52,10 +57,21 @@ impl ListenerSetup {
             proxy_protocol: listener.proxy_protocol,
             health_check_port: listener.health_check_node_port,
             is_fast_ingress,
+            ping_port,
             check_interval_s: checks.div_ceil(MAX_CHECK_RATE).max(MIN_CHECK_INTERVAL_S),
             servers,
         })
     }
+}
+
+/// Returns Traefik's node port for plain HTTP, unless the document has taken that out of its Service.
+fn plain_ingress_port(platform: &Platform) -> Option<u16> {
+    if platform.accepts("addons.traefik.values.ports.web.expose") {
+        return None;
+    }
+
+    let listener = platform.addon_listeners().into_iter().find(|listener| listener.name == "http")?;
+    Some(listener.node_port)
 }
 
 /// Returns the workers' ports that the listeners and their checks connect to, separated by commas.

@@ -83,7 +83,9 @@
 //! `health_check_node_port` it requests `/healthz` there instead. A listener without a
 //! healthy worker does not move the virtual addresses.
 //!
-//! With `cluster.failover: fast`, the add-on traefik must also answer `OPTIONS *`. After an
+//! With `cluster.failover: fast`, the add-on traefik must also answer `OPTIONS *`. With several
+//! workers, one also gets no new connections once its Traefik answers `GET *` on the node port for
+//! HTTP with 503, which it does for five seconds before it stops. After an
 //! outage it may not yet know which pods are gone, so for 70 s its worker gets requests only
 //! if no other is available. For that, each worker has a backup server `HOST:returning`, and
 //! the checks slow down beyond 200 workers. lb-stats and node-roll treat the two as one.

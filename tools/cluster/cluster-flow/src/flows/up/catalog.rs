@@ -162,7 +162,7 @@ impl Renderer<'_> {
 
         for (port, name) in [("web", "http"), ("websecure", "https")] {
             let Some(listener) = self.listener(name) else { continue };
-            // A pod that is replaced serves until every kube-proxy has dropped it.
+            // A pod that stops serves until every kube-proxy and balancer has dropped it.
             values["ports"][port] = json!({"nodePort": listener.node_port, "transport": {"lifeCycle": {"requestAcceptGraceTimeout": "5s"}}});
             if listener.proxy_protocol {
                 // Otherwise kube-proxy would replace the balancer's address.

@@ -11,6 +11,9 @@ const TRAEFIK_OPTIONS: [(&str, &str); 2] = [
 ];
 /// Traefik may pick the dead pod again. With one of two pods dead, a request in 2^15 does so every time.
 const ATTEMPTS: u8 = 15;
+/// Leads the balancers' check `GET *` to Traefik's ping, which fails from SIGTERM on, while the ports are still open.
+/// That request has no host and no path, so it meets neither an Ingress nor the redirection to HTTPS.
+const PING_ROUTER: &str = include_str!("traefik-ping-router.json");
 
 /// The values with which Traefik might not serve the Ingress of its readiness probe, and so never become ready.
 const READINESS_CONFLICTS: [&str; 18] = [
@@ -76,6 +79,8 @@ fn argocd(platform: &Platform) -> Value {
 fn add_traefik_values(values: &mut Value) -> Option<Gap> {
     // Without `status`, Traefik retries only while it has sent nothing, so no request is delivered twice.
     let middlewares = json!({RETRY_MIDDLEWARE: {"retry": {"attempts": ATTEMPTS}}});
+    let ping_router: Value = serde_json::from_str(PING_ROUTER).unwrap_or_default();
+    let http = json!({"middlewares": middlewares, "routers": {"bareplane-ping": ping_router}});
     let entry_point = json!({"http": {"middlewares": []}});
     let defaults = json!({
         // Otherwise a healthy node would forward connections, and the balancers' checks, to a dead one.
@@ -84,7 +89,7 @@ fn add_traefik_values(values: &mut Value) -> Option<Gap> {
         "priorityClassName": "system-cluster-critical",
         // One slow probe must not take the node out.
         "readinessProbe": {"periodSeconds": 3, "failureThreshold": 3, "timeoutSeconds": 5},
-        "providers": {"file": {"enabled": true, "content": {"http": {"middlewares": middlewares}}}},
+        "providers": {"file": {"enabled": true, "content": {"http": http}}},
         "ports": {"web": entry_point, "websecure": entry_point},
         "additionalArguments": [],
     });
@@ -224,6 +229,17 @@ mod tests {
         assert_eq!(values["ports"]["web"]["http"]["middlewares"], json!(["a@file", "bareplane-retry@file"]));
         let idle_timeout = "--serversTransport.forwardingTimeouts.idleConnTimeout=1s";
         assert_eq!(values["additionalArguments"], json!([own_timeout, idle_timeout]));
+    }
+
+    #[test]
+    fn the_router_of_the_balancers_check_joins_those_of_the_document() {
+        let own = json!({"http": {"routers": {"shop": {"service": "shop"}}}});
+        let mut values = json!({"providers": {"file": {"content": own}}});
+        add_traefik_values(&mut values);
+
+        let routers = &values["providers"]["file"]["content"]["http"]["routers"];
+        assert_eq!(routers["bareplane-ping"]["service"], "ping@internal");
+        assert_eq!(routers["shop"]["service"], "shop");
     }
 
     #[test]
