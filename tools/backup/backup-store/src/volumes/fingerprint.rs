@@ -1,10 +1,11 @@
 //! Tells whether anything in a directory has changed between two times, by no clock but that of its file system.
 
-use std::fs::{self, Metadata};
+use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+
+use rustix::fs::{AtFlags, CWD, FileType, Statx, StatxFlags};
 
 use super::swap::WORK_DIR;
 
@@ -12,15 +13,25 @@ use super::swap::WORK_DIR;
 pub(crate) struct Fingerprint {
     /// The sum of the entries' hashes, which does not depend on their order.
     sum: u64,
-    newest_change: (i64, i64),
+    newest_change: (i64, u32),
     newest_path: PathBuf,
     has_vanishing_entry: bool,
 }
 
 impl Fingerprint {
+    /// Returns a fingerprint from which each later write differs, also one through a memory mapping.
+    ///
+    /// Such a write sets the change time only if its page is clean, so all pages are written back. That must come last:
+    /// a page that became dirty before the times were read could be written again unnoticed.
+    pub(crate) fn start(root: &Path) -> io::Result<Self> {
+        let fingerprint = Self::read(root)?;
+        rustix::fs::syncfs(File::open(root)?)?;
+        Ok(fingerprint)
+    }
+
     pub(crate) fn read(root: &Path) -> io::Result<Self> {
         let mut fingerprint = Self::default();
-        fingerprint.add(&root.metadata()?, || ".".into());
+        fingerprint.add(&current_metadata(root)?, || ".".into());
 
         let mut directories = vec![PathBuf::new()];
         while let Some(directory) = directories.pop() {
@@ -47,9 +58,9 @@ impl Fingerprint {
                 continue;
             }
 
-            let metadata = entry.metadata()?;
+            let metadata = current_metadata(&entry.path())?;
             self.add(&metadata, || directory.join(entry.file_name()));
-            if metadata.is_dir() {
+            if FileType::from_raw_mode(metadata.stx_mode.into()) == FileType::Directory {
                 directories.push(directory.join(entry.file_name()));
             }
         }
@@ -58,10 +69,10 @@ impl Fingerprint {
     }
 
     /// Each write, rename and deletion sets the change time of a file or of its directory, which no program can undo.
-    fn add(&mut self, metadata: &Metadata, path: impl FnOnce() -> PathBuf) {
-        let changed_at = (metadata.ctime(), metadata.ctime_nsec());
+    fn add(&mut self, metadata: &Statx, path: impl FnOnce() -> PathBuf) {
+        let changed_at = (metadata.stx_ctime.tv_sec, metadata.stx_ctime.tv_nsec);
         let mut hasher = DefaultHasher::new();
-        (metadata.ino(), metadata.size(), changed_at).hash(&mut hasher);
+        (metadata.stx_ino, metadata.stx_size, changed_at).hash(&mut hasher);
         self.sum = self.sum.wrapping_add(hasher.finish());
 
         if changed_at >= self.newest_change {
@@ -77,9 +88,16 @@ impl Fingerprint {
     }
 }
 
+/// Asks the server of a network file system. Its client would otherwise hide another machine's write for up to a minute.
+fn current_metadata(path: &Path) -> io::Result<Statx> {
+    let flags = AtFlags::SYMLINK_NOFOLLOW | AtFlags::STATX_FORCE_SYNC;
+    Ok(rustix::fs::statx(CWD, path, flags, StatxFlags::BASIC_STATS)?)
+}
+
 #[cfg(test)]
 mod tests {
-    use std::fs::File;
+    use std::io::{BufRead, BufReader};
+    use std::process::{Command, Stdio};
 
     use super::*;
 
@@ -88,7 +106,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir_all(root.path().join("a/b")).unwrap();
         fs::write(root.path().join("a/b/page"), "one").unwrap();
-        let before = Fingerprint::read(root.path()).unwrap();
+        let before = Fingerprint::start(root.path()).unwrap();
 
         // File systems take their times from a clock that ticks every few milliseconds.
         std::thread::sleep(std::time::Duration::from_millis(30));
@@ -110,6 +128,38 @@ mod tests {
             File::open(&path).unwrap().set_modified(modified_at).unwrap();
         };
         assert_eq!(change_by(overwrite), Some("a/b/page".into()));
+    }
+
+    #[test]
+    fn finds_a_second_write_to_a_mapped_page() {
+        const WRITER: &str = "import mmap, sys
+file = open(sys.argv[1], 'r+b')
+page = mmap.mmap(file.fileno(), 0)
+page[:3] = b'two'
+print(flush=True)
+sys.stdin.read()
+page[:3] = b'six'";
+
+        if !test_support::has_programs(&["python3"]) {
+            return;
+        }
+        // /tmp may be in memory, where no page is ever written back.
+        let root = tempfile::tempdir_in("/var/tmp").unwrap();
+        let path = root.path().join("table");
+        fs::write(&path, "one").unwrap();
+
+        let mut command = Command::new("python3");
+        command.args(["-c", WRITER]).arg(&path).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut writer = command.spawn().unwrap();
+        BufReader::new(writer.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
+        let before = Fingerprint::start(root.path()).unwrap();
+
+        std::thread::sleep(std::time::Duration::from_millis(30));
+        drop(writer.stdin.take());
+        assert!(writer.wait().unwrap().success());
+
+        let after = Fingerprint::read(root.path()).unwrap();
+        assert_eq!(after.change_since(&before), Some(Path::new("table")));
     }
 
     #[test]

@@ -208,7 +208,7 @@ impl<'a> Watched<'a> {
     fn begin(path: &'a Path) -> Result<Self> {
         let context = format!("reading {}", path.display());
         let handle = File::open(path).context(&context)?;
-        Ok(Self { path, before: Fingerprint::read(path).context(&context)?, _handle: handle })
+        Ok(Self { path, before: Fingerprint::start(path).context(&context)?, _handle: handle })
     }
 
     fn changed_file(self) -> Result<Option<String>> {
