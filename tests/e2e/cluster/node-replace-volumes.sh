@@ -10,9 +10,10 @@ trap 'status=$?; control_plane_down "$API_DIR"; end_test $status' EXIT
 CONTROL_PLANE_MANAGER_FLAGS=(--node-monitor-grace-period=1h)
 control_plane_up "$API_DIR" "$API_PORT" || fail "the control plane does not come up"
 api_certificate
-PLATFORM=$ROOT/tests/fixtures/examples/platform.yaml
+PLATFORM=$WORK/platform.json
+inventory normalise "$ROOT/tests/fixtures/examples/platform.yaml" | jq 'del(.hosts[].bmc)' >"$PLATFORM"
 kubectl() { "$KUBERNETES/bin/kubectl" --kubeconfig "$API_DIR/super-admin.conf" --cache-dir "$WORK/cache" "$@"; }
-replace() { node-replace "$1" --node "$2" --force --if-on warn --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/$2" "${@:3}" "$PLATFORM"; }
+replace() { node-replace "$1" --node "$2" --force --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/$2" "${@:3}" "$PLATFORM"; }
 claims_are() { [ "$(kubectl get pvc -o 'jsonpath={.items[?(@.status.phase=="Bound")].metadata.name}')" = "$1" ]; }
 attachments_are() { [ "$(kubectl get volumeattachments -o 'jsonpath={.items[*].spec.nodeName}')" = "$1" ]; }
 
@@ -50,6 +51,17 @@ assert_records 'map(select(.check == "local-volume").target) == ["default/persis
 proved "the local volumes are single points of failure, and that of a zone is none"
 
 for node in w1 w2; do patch_node_status $node '.conditions[0].status = "Unknown"'; done
+ip address add 10.77.0.31/32 dev lo
+job python3 -m http.server --bind 10.77.0.31 --directory "$WORK/none" 22
+within 30 curl -s --noproxy '*' -o /dev/null http://10.77.0.31:22/
+expect 1 replace apply w1
+assert_stderr "still on, and accepts connections at 10.77.0.31:22"
+attachments_are w1 || fail "the volume of a running machine was detached"
+expect 1 replace plan w1 --if-on warn
+assert_records 'all(.record == "change")'
+end_job "$JOB" || true
+proved "a node without a BMC keeps its pods while its address answers"
+
 expect 1 replace plan w1 --delete-local-volumes
 assert_records 'map(.target | select(startswith("persistent"))) == ["persistentvolumeclaim/default/local-1"]'
 claims_are "local-1 local-2 network" || fail "the plan has deleted a claim"

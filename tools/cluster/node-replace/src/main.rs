@@ -39,7 +39,8 @@
 //!   written for another cluster or node, or no node has an address of the platform.
 //!   Before `--force` releases the pods of a node that does not answer, bmc-control(1) asks
 //!   its BMC, if it has one. The error is `power` unless the machine is off; `--if-on warn` is for a
-//!   BMC that cannot tell
+//!   BMC that cannot tell. A host without a BMC must accept no connection to its sshd or kubelet;
+//!   `--if-on warn` is for a new machine at its address
 //! - cordon: no new pods are scheduled on the node
 //! - drain: evicts the pods, retries while a `PodDisruptionBudget` prevents it, and
 //!   waits until they are gone. Pods of daemon sets and static pods stay. With
@@ -76,7 +77,8 @@
 //! several nodes match, or only one of another name has the host's address, the run
 //! is refused.
 //!
-//! If you use `--force` on a node that is still running, its pods may run twice.
+//! Without a BMC, a machine that is cut off from the network looks like one that is off.
+//! Its pods would run twice, so switch it off before you use `--force`.
 //! The drain follows `maintenance.drain` of bareplane-platform(5).
 //!
 //! `undo` uncordons the node. It works until the etcd member is removed, and only in
@@ -158,7 +160,7 @@ struct ReplaceArgs {
     /// Also delete pods that nothing recreates, and those of a node that does not answer
     #[arg(long)]
     force: bool,
-    /// With --force, what to do if the host's BMC cannot tell whether it is on
+    /// With --force, what to do if the host may be on: its BMC cannot tell, or it has none and its address answers
     #[arg(long, value_name = "ACTION", default_value = "stop")]
     if_on: power::IfOn,
     /// Delete the node's local claims that have no backup, so that their pods start elsewhere without their data

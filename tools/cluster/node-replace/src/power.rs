@@ -1,5 +1,6 @@
-//! Asks the BMC whether a node that is removed by force is off. If it still runs, its pods go on writing beside their replacements.
+//! Checks whether a node that is removed by force is off. If it still runs, its pods go on writing beside their replacements.
 
+use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 use std::time::Duration;
 
@@ -8,6 +9,9 @@ use platform::Host;
 use process::{ProcessExit, RunOptions};
 
 use crate::ReplaceArgs;
+
+const KUBELET_PORT: u16 = 10250;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum IfOn {
@@ -47,13 +51,28 @@ fn ask(options: &ReplaceArgs, host: &Host) -> Power {
     }
 }
 
-/// Refuses to release the pods of a host with a BMC, unless its machine is off.
+/// Returns an address at which the host's sshd or kubelet accepts a connection. A rejection proves nothing, since a
+/// firewall on the way may send it.
+fn find_open_port(host: &Host) -> Option<SocketAddr> {
+    let ports = [host.ssh.port, KUBELET_PORT];
+    let mut addresses = host.addresses().flat_map(|ip| ports.map(|port| SocketAddr::new(ip, port)));
+    addresses.find(|address| TcpStream::connect_timeout(address, CONNECT_TIMEOUT).is_ok())
+}
+
+/// Refuses to release the pods of a host unless its BMC says that it is off, or it has no BMC and is silent.
 pub(crate) fn check(options: &ReplaceArgs, host: &Host) -> Result<(), Refusal> {
+    let refusal = |reason: &str| Refusal::new("power", format!("{}: {reason}", host.name));
+
     if host.bmc.is_none() {
+        if options.if_on == IfOn::Stop
+            && let Some(address) = find_open_port(host)
+        {
+            return Err(refusal(&format!("it is still on, and accepts connections at {address}"))
+                .with_hint("switch it off first; if a new machine has its address, add `--if-on warn`"));
+        }
         return Ok(());
     }
 
-    let refusal = |reason: &str| Refusal::new("power", format!("{}: {reason}", host.name));
     match ask(options, host) {
         Power::Off => Ok(()),
         Power::On => Err(refusal("its BMC says that it is still on")
