@@ -74,10 +74,9 @@ impl Login {
             ]);
         }
 
-        let password = host
-            .ssh
-            .sudo_password
-            .as_ref()
+        // Any reader of the image can pass for the live system, so that gets no secret. Its sudo asks for none.
+        let password_source = if system == System::Live { None } else { host.ssh.sudo_password.as_ref() };
+        let password = password_source
             .map(|source| {
                 files::secret::read_secret(
                     &source.parse().map_err(|reason: String| Error::invalid(&context, reason))?,
@@ -175,5 +174,28 @@ impl Login {
 
         let mut file = std::fs::File::options().create(true).append(true).open(&path).context(&context)?;
         writeln!(file, "{name} {key}").context(context)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_live_system_does_not_get_the_password_for_sudo() {
+        let directory = tempfile::tempdir().unwrap();
+        let password_file = directory.path().join("password");
+        std::fs::write(&password_file, "hunter2\n").unwrap();
+
+        let platform =
+            platform::parse(include_str!("../../../../tests/fixtures/examples/platform.yaml")).unwrap();
+        let mut host = platform.host("w1").unwrap().clone();
+        host.ssh.user = Some("ops".to_owned());
+        host.ssh.sudo_password = Some(format!("file:{}", password_file.display()));
+        let site = Site::new(platform, &directory.path().join("platform.yaml")).unwrap();
+
+        let sudo_of = |system| Login::new(&site, &host, system).unwrap().sudo;
+        assert!(sudo_of(System::Live) == Sudo::NoPassword);
+        assert!(sudo_of(System::Installed) == Sudo::Password("hunter2".to_owned()));
     }
 }
