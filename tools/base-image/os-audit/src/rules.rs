@@ -356,6 +356,7 @@ mod tests {
         assert!(errors_for("sever: low, module: x").contains("did you mean `severity`?"));
         assert!(errors_for("severity: low").contains("checks nothing"));
         assert!(errors_for("module: x, release: true").contains("split it"));
+        assert!(errors_for("release: false").contains("expected true"));
         assert!(errors_for("file: {path: /x, mode: \"999\"}").contains("permission bits"));
     }
 }

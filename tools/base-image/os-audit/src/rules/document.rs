@@ -161,7 +161,7 @@ fn parse_check(keys: &mut MappingReader, rule: &Field) -> Option<Check> {
             field.one_of(&checks).map(Check::Sudo)
         }),
         ("sources", parse_sources),
-        ("release", |field| field.boolean().map(|_| Check::Release)),
+        ("release", parse_release),
     ];
 
     let mut present_checks =
@@ -227,6 +227,14 @@ fn parse_sources(field: &Field) -> Option<Check> {
         ("rpm-signed", Check::RpmSignatures),
         ("apk-one-release", Check::ApkRelease),
     ])
+}
+
+fn parse_release(field: &Field) -> Option<Check> {
+    if !field.boolean()? {
+        field.report("expected true; to leave the rule out, use --skip");
+        return None;
+    }
+    Some(Check::Release)
 }
 
 fn parse_mode(field: &Field) -> Option<u32> {
