@@ -305,11 +305,21 @@ fn summaries(host: &Host, probes: &Probes, own: &[Report], cluster: &[Report]) -
 
     let mut checks = Vec::new();
     if host.has_role(Role::Lb) {
-        // If vip-status has failed, its error is the reason of a finding.
-        let vip_error = probes.get(&host.name, "vip").last_message();
-        let is_about_address =
-            |finding: &&Finding| finding.check == "address" || vip_error == Some(finding.why.as_str());
-        let (address, servers) = findings(own, "balancers").into_iter().partition(is_about_address);
+        // Checks that lack a result for the same reason share one finding.
+        let is_shortfall_of = |check: &str, finding: &Finding| {
+            probes.get(&host.name, check).shortfall().is_some_and(|reason| reason == finding.why)
+        };
+        let mut servers = Vec::new();
+        let mut address = Vec::new();
+        for finding in findings(own, "balancers") {
+            let is_about_address = finding.check == "address" || is_shortfall_of("vip", finding);
+            if is_about_address {
+                address.push(finding);
+            }
+            if !is_about_address || is_shortfall_of("units", finding) || is_shortfall_of("haproxy", finding) {
+                servers.push(finding);
+            }
+        }
         checks.extend([("lb-stats", servers), ("vip-status", address)]);
     }
     if host.has_role(Role::ControlPlane) {
@@ -347,4 +357,53 @@ fn require_lists(delivery: &Delivery, server: &str) -> Result<()> {
             .hint("`cluster-up --part monitoring` creates the host and links its template"));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::remote::HostResult;
+    use crate::status::host::to_record;
+    use crate::status::probes::{HostProbes, Probe};
+
+    const TIMEOUT: &str = "no result within the time limit";
+
+    /// Returns whether the items of lb-stats and of vip-status report a timeout, if only these checks have finished.
+    fn items_with_timeout(finished: &[&str]) -> [bool; 2] {
+        let platform =
+            platform::parse(include_str!("../../../../../tests/fixtures/examples/platform.yaml")).unwrap();
+        let server = json!({"record": "lb-server", "backend": "apiservers", "server": "cp1", "status": "up"});
+        let unit = crate::status::facts::Unit { id: "haproxy.service".into(), ..Default::default() };
+
+        let mut lines = Vec::new();
+        for (name, probe) in [
+            ("login", Probe::passed(Vec::new())),
+            ("units", Probe::of_records([unit])),
+            ("haproxy", Probe::of_records([server])),
+        ] {
+            if finished.contains(&name) {
+                lines.push(json!(to_record(name, probe)).to_string());
+            }
+        }
+        let result = HostResult { stdout: Some(lines.join("\n")), ..HostResult::default() };
+        let hosts = [("lb1".to_owned(), HostProbes::from(&result))].into();
+        let probes = Probes { hosts, local: Vec::new() };
+
+        let mut report = Report::new("balancers");
+        report.not_checked("lb1", TIMEOUT, "bareplane status");
+        let values = summaries(platform.host("lb1").unwrap(), &probes, &[report], &[]);
+
+        ["lb-stats", "vip-status"].map(|command| {
+            let mut items = values.iter().map(ToString::to_string);
+            items.any(|item| item.contains(command) && item.contains(TIMEOUT))
+        })
+    }
+
+    #[test]
+    fn a_timeout_shows_under_the_command_that_had_it() {
+        assert_eq!(items_with_timeout(&["login", "units", "haproxy"]), [false, true]);
+        assert_eq!(items_with_timeout(&["login", "units"]), [true, true]);
+    }
 }
