@@ -21,7 +21,7 @@ fn problem(finding: &Finding) -> Value {
     json!({"status": finding.status, "target": finding.target, "check": finding.check, "why": description(finding), "fix": advice, "next": command})
 }
 
-/// Returns the findings of each host, in their order. Their targets end with its name or one of its addresses.
+/// Returns the findings of each host, in their order. A word of their targets is its name or one of its addresses.
 fn group_by_host<'a>(platform: &'a Platform, findings: &[&'a Finding]) -> HashMap<&'a str, Vec<&'a Finding>> {
     let mut by_name = HashMap::new();
     let mut by_address = HashMap::new();
@@ -32,12 +32,15 @@ fn group_by_host<'a>(platform: &'a Platform, findings: &[&'a Finding]) -> HashMa
 
     let mut groups: HashMap<_, Vec<_>> = HashMap::new();
     for &finding in findings {
-        let word = finding.target.rsplit(' ').next().unwrap_or_default();
-        let short_name = word.split('.').next().unwrap_or_default();
-        let named = by_name.get(short_name).copied().filter(|host| platform.matches_node_name(host, word));
-        let addressed = word.parse::<IpAddr>().ok().and_then(|address| by_address.get(&address).copied());
+        let mut names = BTreeSet::new();
+        for word in finding.target.split([' ', ',']) {
+            let short_name = word.split('.').next().unwrap_or_default();
+            let named =
+                by_name.get(short_name).copied().filter(|host| platform.matches_node_name(host, word));
+            let addressed = word.parse::<IpAddr>().ok().and_then(|address| by_address.get(&address).copied());
+            names.extend(named.into_iter().chain(addressed).map(|host| host.name.as_str()));
+        }
 
-        let names: BTreeSet<_> = named.into_iter().chain(addressed).map(|host| host.name.as_str()).collect();
         for name in names {
             groups.entry(name).or_default().push(finding);
         }
@@ -97,4 +100,27 @@ pub(super) fn render(platform: &Platform, reports: &[Report]) -> Result<Vec<u8>>
         ));
     }
     Ok(output.stdout)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_finding_belongs_to_each_host_that_its_target_names() {
+        let platform =
+            platform::parse(include_str!("../../../../../tests/fixtures/examples/platform.yaml")).unwrap();
+        let hosts_of = |target: &str| {
+            let finding = Finding { target: target.to_owned(), ..Finding::default() };
+            let groups = group_by_host(&platform, &[&finding]);
+            let names: BTreeSet<_> = groups.into_keys().collect();
+            Vec::from_iter(names).join(" ")
+        };
+
+        assert_eq!(hosts_of("cp2 /etc/kubernetes/pki/apiserver.crt"), "cp2");
+        assert_eq!(hosts_of("kube-apiserver on cp1"), "cp1");
+        assert_eq!(hosts_of("cp3, w1"), "cp3 w1");
+        assert_eq!(hosts_of("10.77.0.32"), "w2");
+        assert_eq!(hosts_of("shop/deployment/w1"), "");
+    }
 }
