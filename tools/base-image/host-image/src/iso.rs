@@ -46,7 +46,8 @@ pub(crate) fn provide(site: &Site, system: &System, host: &Host, install: &Insta
 
     if let Some(earlier) = &earlier {
         let path = Path::new(&earlier.path);
-        if path.exists() && path.parent() == Some(&directory) && record(path) == *earlier {
+        let is_trusted = site.path(host, "known_hosts").exists();
+        if is_trusted && path.exists() && path.parent() == Some(&directory) && record(path) == *earlier {
             return Ok(earlier.clone());
         }
     }

@@ -34,9 +34,10 @@
 //!
 //! # The host's key
 //!
-//! Each ISO file has a key for sshd that only its live system uses, and that this machine then knows. Any user who can read the
-//! file can pass for that system. So its name is random, and no secret is sent to it. Do not let the web server list the
-//! directory.
+//! Each ISO file has a key for sshd that only its live system uses; the installed system makes its own. This machine trusts that
+//! key until host-install(1) has finished, so the next installation needs a new file. Until then, any user who can read the file
+//! and take the host's address can pass for the live system. So the file's name is random, and no secret is sent to that system.
+//! Do not let the web server list the directory.
 //!
 //! # Files
 //!

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use cli::{Answer, Error, Out, Result, StepReporter};
+use cli::{Answer, Context, Error, Out, Result, StepReporter};
 use cluster_records::HostImage;
 use host_setup::{Installation, Login, Phase, Reply, Site};
 use platform::Host;
@@ -124,6 +124,8 @@ impl Installer<'_> {
             ));
         }
 
+        // Otherwise any reader of the image could pass for a live system later, and have its own host key trusted.
+        files::remove(&self.site.path(self.host, "known_hosts")).context("removing the live system's key")?;
         installation.phase = Phase::Done;
         self.record(&installation)?;
         steps.done(&format!("booting {name}")).map(|()| Answer::Yes)
