@@ -3,7 +3,8 @@
 # Weight: 0.25
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
-redact() { bash "$ROOT/tools/cluster/cluster-flow/src/flows/collect-diagnostics.sh" redact; }
+diagnostics() { bash "$ROOT/tools/cluster/cluster-flow/src/flows/collect-diagnostics.sh" "$@"; }
+redact() { diagnostics redact; }
 
 openssl genpkey -algorithm ec -pkeyopt ec_paramgen_curve:P-256 -out "$WORK/key.pem"
 # Every secret that is not generated contains `s3cr3t`.
@@ -22,6 +23,12 @@ rejected eyJhbGciOiJSUzI1NiJ9.eyJs3cr3tIjoieCJ9.c2lnbmF0dXJl
 {"clientSecret": "s3cr3t", "other": 1}
 log: "{\\"password\\":\\"s3cr3t\\"}"
     - --oidc-client-secret=s3cr3t
+  password = "a \\"quoted\\" s3cr3t"
+{"password": "a\\" s3cr3t"}
+config="{\\"password\\":\\"a\\\\\\" s3cr3t\\"}"
+    - --password=a,s3cr3t
+  passphrase: two s3cr3t words
+started with SECRET_KEY=s3cr3t and tls_psk=s3cr3t
     - name: AWS_SECRET_ACCESS_KEY
       value: s3cr3t
 HTTPS_PROXY=http://user:p@s3cr3t@proxy.example:3128
@@ -47,3 +54,22 @@ END
 redact <"$WORK/harmless" >"$OUT"
 diff "$WORK/harmless" "$OUT" || fail "harmless text was changed"
 proved "flags, paths and error messages stay as they are"
+
+agents=$WORK/host/etc/bareplane/agents
+mkdir -p "$agents" "$WORK/host/etc/containerd"
+printf 'first-s3cr3t' >"$agents/backup-secret"
+printf 'second-s3cr3t"and more' >"$agents/bmc-of-w1.secret"
+printf 'https://chat.example/hooks/third-s3cr3t' >"$agents/notify-webhook"
+printf 'username = "registry-user"\npassword = "fourth-s3cr3t"\n' >"$WORK/host/etc/containerd/config.toml"
+cat >"$WORK/log" <<'END'
+signing with first-s3cr3t
+{"login": "second-s3cr3t\"and more"}
+POST /hooks/third-s3cr3t: 500
+pulling as {registry-user fourth-s3cr3t}
+https://chat.example does not answer registry-user
+END
+diagnostics known_secrets "$WORK/host" >"$WORK/secrets"
+export WORK
+diagnostics save log cat "$WORK/log"
+tail -n 1 "$WORK/log" | diff - "$WORK/bundle/log" || fail "other lines than the harmless one remain"
+proved "the passwords that the host has are removed, whatever a line calls them"

@@ -14,8 +14,9 @@
 //! Keys, kubeconfigs, Secrets and etcd's data are never included. Before other text
 //! leaves the host, it loses private keys, tokens, passwords in URLs, the values of
 //! settings named like a password, token or secret, and lines with one of the
-//! host's own keys. A secret in another form is not recognised. Names and addresses
-//! stay.
+//! host's own keys, or with a password of eight or more characters that cluster-up
+//! has given it. Names and addresses stay, and so does another program's secret
+//! that its log does not name as one.
 //!
 //! # Exit status
 //!

@@ -13,8 +13,10 @@ PKI=/etc/kubernetes/pki
 
 # Booleans are marked with \x01 meanwhile, so that flags such as --client-cert-auth=true stay readable.
 redact() {
-  local name='[a-z0-9_.-]*(password|passwd|passphrase|secret|token|credential|api[_-]?key|access[_-]?key|private[_-]?key|certificate[_-]?key|key-data|auth)s?'
+  local name='[a-z0-9_.-]*(password|passwd|passphrase|secret|token|credential|psk|community|(api|access|secret|private|certificate|routing)[_-]?key|key-data|auth)s?'
   local quote="[\\\\\"']*"
+  # A string in double quotes, one inside such a string, and one in single quotes. The first two may hold escaped quotes.
+  local string='"([^"\\]|\\.)*"|\\"([^"]|\\\\\\")*"'"|'[^']*'"
   sed -E "
     /-----BEGIN [A-Z ]*PRIVATE KEY-----/ {
       :key
@@ -28,24 +30,33 @@ redact() {
     s|(://[^/:@ ]*):[^/ ]*@|\\1:[removed]@|g
     s/\\b(bearer|basic) +[A-Za-z0-9._~+\\/=-]{8,}/\\1 [removed]/Ig
     s/([=:] *)(true|false)(\$|[ ,\"])/\\1\\x01\\2\\3/g
-    s/(\\b$name$quote *[=:] *)(\\\\?\"[^\"]*\"|'[^']*'|[^ ,\\x01]+)/\\1\"[removed]\"/Ig
+    s/^([ -]*$name *[=:] *)[^ \\x01].*/\\1\"[removed]\"/I
+    s/(\\b$name$quote *[=:] *)($string|[^ ,\\x01]+)/\\1\"[removed]\"/Ig
     s/(--$name +)[^ -][^ ]*/\\1[removed]/Ig
     s/(^[[:space:]]*(auth_pass|stats +auth|user +[^ ]+ +(insecure-)?password)[[:space:]]).*/\\1[removed]/
     s/\\x01//g
   "
 }
 
-# Prints the secret material of this host, in pieces too long to occur by chance.
+# known_secrets ROOT: prints the secret material of this host, in pieces too long to occur by chance. The pieces of a
+# password have no character that a log would escape.
 known_secrets() {
-  local files=("$PKI"/*.key "$PKI"/etcd/*.key "$PKI"/encryption.yam[l] /var/lib/bareplane/kubeadm/credentials.jso[n])
-  grep -ohE '[A-Za-z0-9+/]{22,}=*' /dev/null "${files[@]}"
+  local keys=("$1$PKI"/*.key "$1$PKI"/etcd/*.key "$1$PKI"/encryption.yam[l] "$1"/var/lib/bareplane/kubeadm/credentials.jso[n])
+  local logins=("$1"/etc/bareplane/agents/{*secret,*.psk,notify-routing-ke[y]}) webhook=("$1"/etc/bareplane/agents/notify-webhoo[k])
+  local piece='[^"'\''\\<>&]{8,}'
+  grep -ohE '[A-Za-z0-9+/]{22,}=*' /dev/null "${keys[@]}"
+  grep -aohE "$piece" /dev/null "${logins[@]}"
+  {
+    sed -E 's|^[a-z]+://[^/]*||' /dev/null "${webhook[@]}"
+    sed -n 's/^ *password *= *//p' /dev/null "$1"/etc/containerd/config.tom[l]
+  } | grep -aoE "$piece"
 }
 
 # save NAME COMMAND…: saves the command's output as NAME. Status 1 is a result; any other failure is listed.
 save() {
   local file=$WORK/bundle/$1 status
   mkdir -p "${file%/*}"
-  timeout 30 "${@:2}" 2>&1 | tail -c $((2 * MAX_BYTES)) | redact | grep -avFf "$WORK/secrets" | tail -c $MAX_BYTES >"$file"
+  timeout 30 "${@:2}" 2>&1 | tail -c $((2 * MAX_BYTES)) | grep -avFf "$WORK/secrets" | redact | tail -c $MAX_BYTES >"$file"
   status=${PIPESTATUS[0]}
   [ "$status" -le "${TOLERATED_STATUS:-0}" ] || echo "$1: status $status: $(tail -n 1 "$file" | cut -c1-200)" >>"$WORK/bundle/incomplete.txt"
   [ "$status" = 0 ]
@@ -123,7 +134,7 @@ collect() {
   WORK=$(mktemp -d -p /dev/shm 2>/dev/null || mktemp -d) || exit 3
   trap 'rm -rf "$WORK"' EXIT
   # An empty pattern file must match nothing, also with older versions of grep.
-  { known_secrets; echo "no secret $RANDOM$RANDOM"; } >"$WORK/secrets"
+  { known_secrets ""; echo "no secret $RANDOM$RANDOM"; } >"$WORK/secrets"
   collect_system
   [[ $3 != *control-plane* && $3 != *worker* ]] || collect_node
   [[ $3 != *control-plane* ]] || collect_control_plane
