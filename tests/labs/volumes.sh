@@ -33,6 +33,7 @@ volumes_lab() {
   # shellcheck disable=SC2016 # for jq
   edit_document '.cluster.backup = {schedule: "Mon *-02-29", offsite: {url: "s3://lake/main", $endpoint, keep: 2,
       recipients_file: "\($work)/backup.pub", node_logins: {w1: {user: "w1", password: "env:BACKUP_KEY_W1"}}}} |
+    .accept += ["cluster.backup.offsite.node_logins"] |
     .logins.backup = {user: "key", password: "env:BACKUP_SECRET_KEY", ca_file: "\($work)/store.crt"} |
     .addons = [{name: "storage", namespace: "storage", chart: "chart", privileged: true, values: {
       storageClass: {defaultClass: true, defaultVolumeType: $type}, helperImage: {repository: $busybox[0], tag: $busybox[1]}}}]' \

@@ -33,7 +33,8 @@ assert_secrets_stay_in_place() {
   assert_secret_only_in "$(sed -n 3p /etc/bareplane/site.key)"
   assert_secret_only_in "$(base64 -w0 /etc/bareplane/site.key)"
   assert_secret_only_in "$BMC_PASSWORD" "cp1/$agents/bmc-secret"
-  assert_secret_only_in "$BACKUP_SECRET_KEY" "cp./$agents/backup-secret"
+  assert_secret_only_in "$BACKUP_SECRET_KEY" "cp./$agents/(backup|volumes)-secret"
+  assert_secret_only_in "$BACKUP_KEY_W1" "w1/$agents/volumes-secret"
   assert_secret_only_in "$PULL_PASSWORD" '(cp|w)./etc/containerd/.*'
   assert_secret_only_in "$(cat /etc/bareplane/zabbix.psk)" ".*/$agents/zabbix.psk"
   assert_secret_only_in "$(cat /etc/bareplane/shipper.password)" ".*/$agents/shipper-secret"

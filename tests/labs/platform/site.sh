@@ -48,7 +48,7 @@ stop_git() { end_job "$GIT_JOB"; }
 
 # Starts DNS, the registry, Git, the repository of charts, an empty S3 and a BMC.
 site_up() {
-  local backend
+  local backend logins
   printf '. {\nbind %s\nhosts\n}\n' $SITE_ADDRESS >Corefile
   site_job "$COREDNS/bin/coredns"
   start_registry
@@ -56,7 +56,10 @@ site_up() {
   start_git
   site_job busybox httpd -f -p 127.0.0.1:8002 -h site/charts
   site_job python3 "$ROOT/tests/standins/bmc.py" 443 listen=$BMC_ADDRESS tls=site/server
-  { seaweedfs_up "$WORK" && s3_bucket backups; } || fail "SeaweedFS does not start"
+  export BACKUP_KEY_W1=secret-of-w1 BACKUP_KEY_W2=secret-of-w2
+  logins=$(jq -n '[("w1", "w2") as $name | {$name, credentials: [{accessKey: $name, secretKey: env["BACKUP_KEY_" + ($name | ascii_upcase)]}],
+    actions: [("Read", "Write", "List") + ":backups/kubernetes/main.volumes/\($name)/*"]}]')
+  { SEAWEEDFS_IDENTITIES=$logins seaweedfs_up "$WORK" && s3_bucket backups; } || fail "SeaweedFS does not start"
   export BACKUP_SECRET_KEY=$AWS_SECRET_ACCESS_KEY
   front web <<END
 frontend web

@@ -215,7 +215,7 @@ pub struct Offsite {
     pub region: String,
     /// The absolute path of a file with public keys in the age format, one on each line.
     pub recipients_file: String,
-    /// The logins to S3 with which nodes store their volumes, by host; the others use `logins.backup`.
+    /// The logins to S3 with which nodes store their volumes, by host. Each worker that is no control plane needs one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_logins: crate::Logins,
     /// Number of copies that are kept of each control plane, and of each claim.

@@ -138,6 +138,24 @@ fn names_the_part_that_would_fail() {
 }
 
 #[test]
+fn a_worker_gets_the_login_to_all_backups_only_on_request() {
+    let login = json!({"user": "key", "password": "env:KEY"});
+    let with = |setting: (&str, Value)| {
+        let offsite = json!({"url": "s3://backups/lab", "recipients_file": "/etc/backup.pub"});
+        setup_problems(&[("cluster.backup.offsite", offsite), ("logins.backup", login.clone()), setting])
+    };
+
+    let key = "cluster.backup.offsite.node_logins";
+    assert_eq!(with((key, json!({"cp1": login}))), [format!("volumes {key}")]);
+    assert!(with((key, json!({"w1": login}))).is_empty());
+    assert!(with(("accept", json!([key]))).is_empty());
+    assert!(
+        with(("hosts", json!([{"name": "s1", "roles": ["control-plane", "worker"], "ip": "10.1.0.1"}])))
+            .is_empty()
+    );
+}
+
+#[test]
 fn requires_one_network_plugin_that_can_start() {
     let calico = ("cluster.cni.calico", json!("v3.31.7"));
     let no_kube_proxy = ("cluster.kube_proxy", json!(false));

@@ -152,16 +152,17 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
     }
 
     let text = match args.document {
-        Document::Platform if args.control_plane.is_empty() => with_sections(
-            &render_platform(&args.name, &example_hosts(), "10.77.0.100".parse().ok(), &[])?,
-            args.full,
-        ),
+        Document::Platform if args.control_plane.is_empty() => {
+            let hosts = example_hosts();
+            let text = render_platform(&args.name, &hosts, "10.77.0.100".parse().ok(), &[])?;
+            with_sections(&text, &hosts, args.full)
+        }
         Document::Platform => {
             let mut hosts = discover_hosts(args)?;
             choose_network(&mut hosts, args)?;
             let text = render_platform(&args.name, &hosts, args.vip, &login_method(args, &path)?)?;
             warn_of_missing_settings(&hosts, &text);
-            with_sections(&text, args.full)
+            with_sections(&text, &hosts, args.full)
         }
         Document::Pipeline => init_pipeline::render(&args.name, &args.pipeline)?,
         Document::Ci => unreachable!("init_ci writes it"),
@@ -420,14 +421,30 @@ fn render_platform(
     Err(Error::invalid_all("describing the hosts", reasons))
 }
 
+/// Returns the value of `node_logins`, with a line for each worker that is no control plane.
+fn node_logins(hosts: &[Host]) -> String {
+    let mut lines = Vec::new();
+    for host in
+        hosts.iter().filter(|host| host.roles.contains(&"worker") && !host.roles.contains(&"control-plane"))
+    {
+        let name = &host.name;
+        let variable = name.to_uppercase().replace(['-', '.'], "_");
+        lines.push(format!(
+            "\n        \"{name}\": {{user: \"{name}\", password: \"env:BACKUP_KEY_{variable}\"}}"
+        ));
+    }
+
+    if lines.is_empty() { " {}".to_owned() } else { lines.concat() }
+}
+
 /// Adds the optional keys and sections, in effect or as comments.
-fn with_sections(platform: &str, are_enabled: bool) -> String {
+fn with_sections(platform: &str, hosts: &[Host], are_enabled: bool) -> String {
     let prefix = |line: &str| {
         if are_enabled || line.is_empty() || line.trim_start().starts_with('#') { "" } else { "#" }
     };
     let render =
         |text: &str| text.lines().map(|line| format!("{}{line}\n", prefix(line))).collect::<String>();
-    platform.replace("# @upkeep@\n", &render(UPKEEP))
+    platform.replace("# @upkeep@\n", &render(&UPKEEP.replace("@node_logins@", &node_logins(hosts))))
         + &render(&SECTIONS.replace("@release@", env!("CARGO_PKG_VERSION")))
 }
 
@@ -474,6 +491,7 @@ mod tests {
     fn every_optional_section_is_valid_once_it_is_uncommented() {
         let text = with_sections(
             &render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap(),
+            &example_hosts(),
             false,
         );
         let uncomment = |line: &str| {
@@ -488,6 +506,7 @@ mod tests {
             platform.monitoring.is_some() && platform.logging.is_some() && platform.image_updates.is_some()
         );
         assert!(!platform.addons.is_empty() && platform.offsite().is_some());
+        assert!(platform.offsite().unwrap().node_logins.keys().eq(["w1", "w2"]));
     }
 
     /// After a change of the template's versions, tests/slow-oracles/default-versions must pass again.
@@ -508,7 +527,7 @@ mod tests {
     #[test]
     fn the_required_keys_give_the_same_cluster() {
         let text = render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap();
-        let of_init = platform::parse(&with_sections(&text, false)).unwrap();
+        let of_init = platform::parse(&with_sections(&text, &example_hosts(), false)).unwrap();
 
         let written = serde_json::json!(of_init);
         let required = serde_json::json!({

@@ -13,7 +13,7 @@ use crate::rules::version_numbers;
 /// A check of a valid document, with the part of cluster-up that would fail.
 type SetupCheck = (&'static str, fn(&Validator));
 
-pub(super) const SETUP_CHECKS: [SetupCheck; 9] = [
+pub(super) const SETUP_CHECKS: [SetupCheck; 10] = [
     ("packages", |validator| validator.check_containerd()),
     ("balancers", |validator| validator.check_balancer_ports()),
     ("init", |validator| validator.check_common_endpoint()),
@@ -23,6 +23,7 @@ pub(super) const SETUP_CHECKS: [SetupCheck; 9] = [
     ("groups", |validator| validator.check_group_exclusions()),
     ("updates", |validator| validator.check_update_schedule()),
     ("offsite", |validator| validator.check_copies_of_backups()),
+    ("volumes", |validator| validator.check_logins_of_workers()),
 ];
 
 impl Validator<'_> {
@@ -150,6 +151,32 @@ impl Validator<'_> {
                 "missing: the only control plane has etcd and all its backups, so one dead disk loses the cluster",
                 "add `backup: {offsite: {url: /mnt/backups, recipients_file: /etc/bareplane/backup.pub}}` to cluster, \
                  or `backup: {offsite: off}` to go without",
+            );
+        }
+    }
+
+    /// The control planes need `logins.backup` for their own backups. A worker runs the applications, and must not have it.
+    fn check_logins_of_workers(&self) {
+        const NODE_LOGINS: &str = "cluster.backup.offsite.node_logins";
+
+        let platform = self.platform;
+        let Some(offsite) = platform.offsite() else { return };
+        if !offsite.url.starts_with("s3://") || platform.accepts(NODE_LOGINS) {
+            return;
+        }
+
+        let mut workers = platform.with_role(Role::Worker).filter(|host| !host.has_role(Role::ControlPlane));
+        if let Some(host) = workers.find(|host| !offsite.node_logins.contains_key(&host.name)) {
+            let name = &host.name;
+            let directory =
+                format!("{}/{}.volumes/{name}/", offsite.url.trim_end_matches('/'), platform.cluster.name);
+            self.report_with_hint(
+                NODE_LOGINS,
+                format!("{name} has no login of its own; with logins.backup it could delete all backups of the cluster"),
+                format!(
+                    "give each worker a login that reaches only its own directory, such as {directory}; \
+                     to share logins.backup, add {NODE_LOGINS} to `accept`"
+                ),
             );
         }
     }
