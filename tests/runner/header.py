@@ -3,7 +3,7 @@
     # Weight: 0.75           CPU cores that the test keeps busy; `all` runs it alone
     # Needs: root, need_kafka, need time=time
     # Shares: kafka          a server that it does not harm: kafka, elastic or lab
-    # Suite: smoke           plain `scripts/test` runs it; `extended` leaves it out of the release set
+    # Suite: smoke           plain `scripts/test` runs it; `gate` puts a long test into every release gate
     # After: platform/whole-1-cluster    the stage whose saved disks it continues from
     # Clock: real, since …   `scripts/test --days-ahead` does not shift its clock
 
@@ -35,10 +35,9 @@ class Test:
     components: tuple[str, ...] = ()
     needs_root: bool = False
     shares: str | None = None
-    is_smoke: bool = False
+    suite: str | None = None
     needs_real_clock: bool = False
     after: str | None = None
-    is_extended: bool = False
 
 
 def parse(name: str, script: str) -> Test:
@@ -49,8 +48,8 @@ def parse(name: str, script: str) -> Test:
         raise HeaderError(f"{name}: expected a header line such as `# Weight: 0.75` or `# Weight: all`")
     if fields.get("Shares") not in (None, *SERVERS):
         raise HeaderError(f"{name}: `Shares` takes one of {', '.join(SERVERS)}")
-    if fields.get("Suite") not in (None, "smoke", "extended"):
-        raise HeaderError(f"{name}: `Suite` takes smoke or extended")
+    if fields.get("Suite") not in (None, "smoke", "gate"):
+        raise HeaderError(f"{name}: `Suite` takes smoke or gate")
     if "Clock" in fields and not fields["Clock"].startswith("real, since "):
         raise HeaderError(f"{name}: expected `# Clock: real, since` and the reason")
     needs = [need.strip() for need in fields.get("Needs", "").split(",") if need.strip()]
@@ -67,8 +66,7 @@ def parse(name: str, script: str) -> Test:
         components=tuple(need for need in needs if need != "root"),
         needs_root="root" in needs,
         shares=fields.get("Shares"),
-        is_smoke=fields.get("Suite") == "smoke",
-        is_extended=fields.get("Suite") == "extended",
+        suite=fields.get("Suite"),
         needs_real_clock="Clock" in fields or any(map(REAL_CLOCK_NEEDS.search, needs)),
         after=fields.get("After"),
     )

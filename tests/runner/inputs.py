@@ -1,4 +1,4 @@
-"""Finds the files and commands that a test uses: for its cache key, and for the tests that a change can affect."""
+"""Finds the files and commands that a test uses: for its cache key, its state, and the tests that a change can affect."""
 
 import functools
 import hashlib
@@ -16,6 +16,8 @@ SHARED_DIRS = ("scripts", "tests/conformance", "tests/demo", "tests/fixtures", "
 KEY_TABLES = ROOT / "tests/keys"
 # Every test depends on these.
 COMMON = re.compile(r"tests/kit\.sh|tests/e2e/[^/]+\.sh|scripts/lib/.*|Cargo\.lock|rust-toolchain\.toml|\.python-version|\.cargo/.*")
+# Nearly every command uses these libraries, so the short tests cover them.
+PLUMBING = ("lib/command-line/", "lib/formats/", "lib/foundation/", "lib/records/", "scripts/lib/")
 # Figures are written down after the tests that measure them, and no test reads them.
 FIGURES = "docs/benchmarks/"
 NAMED_PATH = re.compile(r"\b(?:(?:scripts|tests|tools|docs|man|schemas)/[\w./-]*|README\.md)")
@@ -151,3 +153,18 @@ def is_affected(inputs: Inputs, changed: Collection[str], sources: dict[str, lis
         return is_named or bool(COMMON.fullmatch(name)) or (is_shared and not inputs.words.isdisjoint([path.stem, path.stem.replace("_", "-")]))
 
     return any(affects(name) for name in changed if not name.startswith(FIGURES))
+
+
+def helpers_among(inputs: Inputs, names: Collection[str]) -> list[str]:
+    """Returns those of these paths in the repository that a test's scripts use."""
+    named = {str(path.relative_to(ROOT)) for path in inputs.paths}
+    return [name for name in names if (name in named or COMMON.fullmatch(name)) and not name.startswith(FIGURES)]
+
+
+def covers(test: str, changed: Collection[str], sources: dict[str, list[Path]]) -> bool:
+    """Whether one of these files is a test's script, or code of the commands and flows that it runs."""
+    inputs = inputs_of(test)
+    code = {source for name in inputs.words & sources.keys() for source in sources[name]}
+    code |= {path for path in inputs.paths if path.is_relative_to(ROOT / "scripts")}
+    code.add(E2E / f"{test}.sh")
+    return any(ROOT / name in code for name in changed if not name.startswith(PLUMBING))

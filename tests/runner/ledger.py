@@ -6,7 +6,7 @@ import os
 import statistics
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -24,6 +24,15 @@ class Timing(NamedTuple):
     promised: float
 
 
+class State(NamedTuple):
+    """Hashes of what a test has run on (states.py). They are empty in the ledger of release 0.3.0."""
+
+    product: str = ""
+    script: str = ""
+    # The labs, servers, oracles and guides that the script uses.
+    helpers: str = ""
+
+
 @dataclass(frozen=True, order=True)
 class Entry:
     # RFC 3339 in UTC, so that the entries of all machines sort by time.
@@ -35,9 +44,10 @@ class Entry:
     retries: int
     skipped_parts: tuple[str, ...]
     machine: str
-    # Why the result says nothing about the commit, such as uncommitted changes; empty if it does.
+    # Why the result says nothing about its state, such as uncommitted changes; empty if it does.
     caveat: str
-    timings: tuple[Timing, ...] = ()
+    timings: tuple[Timing, ...]
+    state: State
 
 
 def append(path: Path, entry: Entry) -> None:
@@ -55,46 +65,56 @@ def read(path: Path) -> list[Entry]:
     lines = path.read_text(encoding="utf-8", errors="replace").splitlines() if path.exists() else []
     for number, line in enumerate(lines, start=1):
         try:
-            record = {"timings": [], **json.loads(line)}
+            record = {"timings": [], "state": [], **json.loads(line)}
             fields = {field.name: record[field.name] for field in dataclasses.fields(Entry)}
             fields["skipped_parts"] = tuple(fields["skipped_parts"])
             fields["timings"] = tuple(Timing(*timing) for timing in fields["timings"])
+            fields["state"] = State(*fields["state"])
             entries.add(Entry(**fields))
         except (ValueError, KeyError, TypeError):
             print(f"run: {path} line {number} is no entry, and is left out", file=sys.stderr)
     return sorted(entries)
 
 
-def results_of(commit: str, entries: Iterable[Entry]) -> dict[str, Entry]:
-    """Returns the last result of each test that has run. A pass after a failure is flaky."""
+def read_all(paths: Iterable[Path]) -> list[Entry]:
+    return sorted({entry for path in paths for entry in read(path)})
+
+
+def results_on(states: Mapping[str, State], entries: Iterable[Entry]) -> dict[str, Entry]:
+    """Returns the last result of each test on its state.
+
+    A pass after a failure is flaky, unless the product or the script has changed between them. A change of a helper
+    ends a pass, but excuses no failure: the helpers of a test are only estimated.
+    """
     results: dict[str, Entry] = {}
+    has_failed: set[str] = set()
     for entry in entries:
-        if entry.commit != commit or entry.caveat:
+        state = states.get(entry.test)
+        if state is None or entry.caveat or (entry.state.product, entry.state.script) != (state.product, state.script):
             continue
-        earlier = results.get(entry.test)
-        has_run = entry.outcome in (*PASSING, "failed")
-        if earlier and earlier.outcome in ("failed", "flaky") and entry.outcome == "passed":
+
+        if entry.outcome in ("failed", "flaky"):
+            has_failed.add(entry.test)
+        if entry.outcome in PASSING and entry.state.helpers != state.helpers:
+            results.pop(entry.test, None)
+        elif entry.outcome == "passed" and entry.test in has_failed:
             results[entry.test] = dataclasses.replace(entry, outcome="flaky")
-        elif has_run or not earlier:
+        elif entry.outcome in (*PASSING, "failed") or entry.test not in results:
             results[entry.test] = entry
     return results
 
 
-def standing_results(history: Sequence[str], entries: Sequence[Entry], is_affected: Callable[[str, str], bool]) -> dict[str, Entry]:
-    """Returns the results of the first commit of a history, and the passes that are carried over from its ancestors.
-
-    `is_affected` tells whether the changes since a commit can affect a test. Only a test's newest result is considered.
-    """
-    newest: dict[str, Entry] = {}
-    tested = {entry.commit for entry in entries}
-    for commit in filter(tested.__contains__, history):
-        for test, result in results_of(commit, entries).items():
-            newest.setdefault(test, result)
-
-    def stands(result: Entry) -> bool:
-        return result.commit == history[0] or (result.outcome in PASSING and not is_affected(result.commit, result.test))
-
-    return {test: result for test, result in newest.items() if stands(result)}
+def last_passes(entries: Iterable[Entry]) -> dict[str, Entry]:
+    """Returns each test's last pass on any state, unless the test has failed since."""
+    passes: dict[str, Entry] = {}
+    for entry in entries:
+        if entry.caveat:
+            continue
+        if entry.outcome in PASSING:
+            passes[entry.test] = entry
+        elif entry.outcome == "failed":
+            passes.pop(entry.test, None)
+    return passes
 
 
 def durations(entries: Iterable[Entry]) -> dict[str, int]:

@@ -14,15 +14,18 @@ import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
+import gate
 import header
 import inputs
 import ledger
 import planning
 import sandbox
+import states
 from admission import machine_capacity
 from header import E2E, ROOT, Test
-from report import IS_CI, Report, print_verdict
+from report import IS_CI, Report, print_ages, print_verdict
 from schedule import Scheduler
+from states import git
 
 IS_SOAK = bool(os.environ.get("SOAK"))
 IS_SHIFTED = bool(os.environ.get("DAYS_AHEAD"))
@@ -33,21 +36,23 @@ LEDGER = Path(os.environ.get("LEDGER") or CACHE / "ledger.ndjson")
 PASSED_KEYS = CACHE / "kept"
 
 
-def git(*arguments: str) -> str | None:
-    """Returns Git's output; None if it fails, as it does outside a repository."""
-    try:
-        return subprocess.run(["git", "-C", str(ROOT), *arguments], capture_output=True, text=True, check=True).stdout.strip()
-    except (OSError, subprocess.CalledProcessError):
-        return None
+@functools.cache
+def head() -> str:
+    return git("rev-parse", "HEAD") or ""
 
 
-def watch_subject() -> Callable[[str], tuple[str, str]]:
-    """Returns a function that gives the commit under test, and why a test's result would not count for it."""
-    commit = git("rev-parse", "HEAD")
+@functools.cache
+def all_entries() -> list[ledger.Entry]:
+    return ledger.read_all([*planning.RELEASED_LEDGERS, LEDGER])
+
+
+def watch_subject() -> Callable[[str], tuple[str, ledger.State, str]]:
+    """Returns a function that gives the commit and the state under test, and why a test's result would not count for it."""
+    commit = head()
     stale = inputs.stale_commands(COMMANDS)
     was_modified = git("status", "--porcelain") != ""
 
-    def subject(test: str) -> tuple[str, str]:
+    def subject(test: str) -> tuple[str, ledger.State, str]:
         nonlocal was_modified
         was_modified = was_modified or git("status", "--porcelain") != "" or git("rev-parse", "HEAD") != commit
         caveats = {
@@ -57,7 +62,8 @@ def watch_subject() -> Callable[[str], tuple[str, str]]:
             "commands of other sources": not stale.isdisjoint(inputs.inputs_of(test).words),
             "a pinned lab": (CACHE / "cluster-lab/pinned").exists(),
         }
-        return commit or "", next((caveat for caveat, applies in caveats.items() if applies), "")
+        caveat = next((caveat for caveat, applies in caveats.items() if applies), "")
+        return commit, states.state_of(commit, test), caveat
 
     return subject
 
@@ -139,34 +145,39 @@ def affected(tests: Sequence[Test], base: str) -> list[Test]:
     return [test for test in tests if (names and unbuilt & used[test.name].words) or inputs.is_affected(used[test.name], names, sources)]
 
 
-def standing_results(tests: Sequence[Test]) -> dict[str, ledger.Entry]:
-    """Returns the results that count for HEAD. A pass is carried over only if the sources of its commands are known."""
-    sources, names = inputs.sources_by_command(COMMANDS), {test.name for test in tests}
-    unbuilt = inputs.unbuilt_commands(sources)
-    if needed := sorted({command for name in names for command in unbuilt & inputs.inputs_of(name).words}):
-        print(f"run: no pass is carried over for commands that were not built from this checkout: {' '.join(needed)}", file=sys.stderr)
+def present_states(tests: Sequence[Test]) -> dict[str, ledger.State]:
+    return {test.name: states.state_of(head(), test.name) for test in tests}
 
-    @functools.cache
-    def changed_since(commit: str) -> list[str]:
-        return (git("diff", "--name-only", "--no-renames", commit, "HEAD", "--") or "").splitlines()
 
-    def is_affected(commit: str, test: str) -> bool:
-        used = inputs.inputs_of(test)
-        return not sources or bool(unbuilt & used.words) or inputs.is_affected(used, changed_since(commit), sources)
+def gate_names() -> set[str]:
+    tests = header.load(E2E, [])
+    return gate.choose(
+        tests,
+        durations=planning.read_durations(),
+        last_passes=ledger.last_passes(all_entries()),
+        tested=ledger.results_on(present_states(tests), all_entries()),
+        sources=inputs.sources_by_command(COMMANDS),
+    )
 
-    entries = [entry for entry in ledger.read(LEDGER) if entry.test in names]
-    return ledger.standing_results((git("rev-list", "HEAD") or "").split(), entries, is_affected)
+
+def give_verdict(tests: Sequence[Test], args: argparse.Namespace) -> int:
+    if args.release:
+        last_passes = ledger.last_passes(all_entries())
+        in_gate = gate_names()
+        print_ages([last_passes[test.name] for test in header.load(E2E, args.selectors) if test.name not in in_gate])
+    return int(not print_verdict(head(), present_states(tests), all_entries()))
 
 
 def select(args: argparse.Namespace) -> list[Test]:
-    tests = [test for test in header.load(E2E, args.selectors) if test.is_smoke or not args.smoke]
+    tests = [test for test in header.load(E2E, args.selectors) if test.suite == "smoke" or not args.smoke]
     if args.release:
-        tests = [test for test in tests if not test.is_extended]
+        in_gate = gate_names()
+        tests = [test for test in tests if test.name in in_gate]
     durations = planning.read_durations()
     if args.shard:
         tests = planning.shard(tests, args.shard[0], args.shard[1], durations)
     if args.resume:
-        results = standing_results(tests)
+        results = ledger.results_on(present_states(tests), all_entries())
         tests = [test for test in tests if test.name not in results or results[test.name].outcome not in ledger.PASSING]
     if args.affected:
         candidates = affected(tests, args.affected)
@@ -187,7 +198,6 @@ def main() -> int:
     action = parser.add_mutually_exclusive_group()
     action.add_argument("--list", choices=["tests", "needs"])
     action.add_argument("--verdict", action="store_true")
-    action.add_argument("--save-durations", action="store_true")
     parser.add_argument("selectors", nargs="*")
     args = parser.parse_intermixed_args()
     try:
@@ -196,10 +206,7 @@ def main() -> int:
         print(f"run: {error}", file=sys.stderr)
         return 2
     if args.verdict:
-        return int(not print_verdict(git("rev-parse", "HEAD") or "", [test.name for test in tests], standing_results(tests), ledger.read(LEDGER)))
-    if args.save_durations:
-        planning.write_durations(planning.read_durations() | ledger.durations(ledger.read(LEDGER)))
-        return 0
+        return give_verdict(tests, args)
     permitted = [test for test in tests if sandbox.IS_ROOT or not test.needs_root]
     if args.list:
         print(*([test.name for test in tests] if args.list == "tests" else components(permitted)), sep="\n")

@@ -1,11 +1,12 @@
-"""Divides tests into shards, and fits them into a time, by the durations that the repository has recorded."""
+"""Divides tests into shards, and fits them into a time, by the durations in the ledgers of the releases."""
 
 import math
 from collections.abc import Mapping, Sequence
 
-from header import E2E, Test
+import ledger
+from header import ROOT, Test
 
-DURATIONS = E2E / "durations.tsv"
+RELEASED_LEDGERS = sorted(ROOT.glob("releases/*/ledger.ndjson"))
 # Plans assume this machine, so that every machine computes the same shards.
 CORES = 2
 # The seconds that a test without a record is assumed to take: one that runs alone, one in the hosts' lab, any other.
@@ -13,13 +14,7 @@ GUESS_ALONE, GUESS_LAB, GUESS_OTHER = 900, 250, 45
 
 
 def read_durations() -> dict[str, int]:
-    rows = [line.split("\t") for line in DURATIONS.read_text(encoding="utf-8").splitlines() if not line.startswith("#")]
-    return {test: int(seconds) for test, seconds in rows}
-
-
-def write_durations(durations: Mapping[str, int]) -> None:
-    rows = [f"{test}\t{seconds}\n" for test, seconds in sorted(durations.items()) if (E2E / f"{test}.sh").exists()]
-    DURATIONS.write_text("".join(["# Seconds of each test that has been timed. `tests/e2e/run --save-durations` writes them.\n", *rows]), encoding="utf-8")
+    return ledger.durations(ledger.read_all(RELEASED_LEDGERS))
 
 
 def seconds_of(test: Test, durations: Mapping[str, int]) -> int:

@@ -3,7 +3,7 @@
 import os
 import platform
 import re
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
@@ -23,8 +23,8 @@ def print_late(test: str, timings: Sequence[ledger.Timing]) -> None:
 
 
 class Report:
-    def __init__(self, ledger_path: Path, subject: Callable[[str], tuple[str, str]]) -> None:
-        """`subject` returns the commit that a test has run on, and the caveat of its entry."""
+    def __init__(self, ledger_path: Path, subject: Callable[[str], tuple[str, ledger.State, str]]) -> None:
+        """`subject` returns the commit and the state that a test has run on, and the caveat of its entry."""
         self.counts: Counter[str] = Counter()
         self.ledger_path, self.subject = ledger_path, subject
 
@@ -40,11 +40,12 @@ class Report:
                 print(outcome, 1, round(seconds), name, detail, sep="\t", file=results)
 
     def record(self, test: str, outcome: str, result: Result | None = None, timings: Sequence[ledger.Timing] = ()) -> None:
-        commit, caveat = self.subject(test)
+        commit, state, caveat = self.subject(test)
         at = datetime.now(UTC).isoformat(timespec="microseconds")
         seconds = round(result.exit.seconds, 1) if result and result.exit else 0
         retries, parts = (result.retries, tuple(part for part, _ in result.skipped_parts)) if result else (0, ())
-        ledger.append(self.ledger_path, ledger.Entry(at, commit, test, outcome, seconds, retries, parts, platform.node(), caveat, tuple(timings)))
+        entry = ledger.Entry(at, commit, test, outcome, seconds, retries, parts, platform.node(), caveat, tuple(timings), state)
+        ledger.append(self.ledger_path, entry)
 
     def add_skip(self, test: str, reason: str) -> None:
         self.record(test, "skipped")
@@ -84,24 +85,34 @@ class Report:
                 self.add("failed", name, f"{status}; log: {result.log}", ended.seconds)
 
 
-def print_verdict(commit: str, tests: Sequence[str], results: Mapping[str, ledger.Entry], entries: Sequence[ledger.Entry]) -> bool:
-    """Prints what has not simply passed on a commit, and the counts. Returns whether every test has passed."""
-    carried: defaultdict[str, list[str]] = defaultdict(list)
-    caveats = {entry.test: entry.caveat for entry in entries if entry.commit == commit and entry.caveat}
+def print_ages(last_passes: Sequence[ledger.Entry]) -> None:
+    """Prints the long tests that the gate leaves out, the oldest pass first."""
+    for entry in sorted(last_passes):
+        age = datetime.now(UTC) - datetime.fromisoformat(entry.at)
+        print(f"not due: {entry.test} ({entry.outcome} {age.days} days ago, on {entry.commit[:9]})")
+
+
+def print_verdict(commit: str, states: Mapping[str, ledger.State], entries: Sequence[ledger.Entry]) -> bool:
+    """Prints each of these tests that has not simply passed on its state, and the counts. Returns whether all have passed."""
+    results = ledger.results_on(states, entries)
+    caveats = {entry.test: entry.caveat for entry in entries if entry.caveat and entry.state == states.get(entry.test)}
     counts: Counter[str] = Counter()
-    for test in tests:
+    for test in states:
         result = results.get(test)
         if result and result.outcome in (*ledger.PASSING, "failed"):
-            outcome, detail = result.outcome, ", ".join(f"without {part}" for part in result.skipped_parts)
+            outcome = result.outcome
+            detail = ", ".join(f"without {part}" for part in result.skipped_parts)
+        elif result:
+            outcome = "not run"
+            detail = result.outcome
         else:
-            outcome, detail = "not run", result.outcome if result else f"only with {caveats[test]}" if test in caveats else ""
-        if result and result.commit != commit:
-            carried[result.commit].append(test)
+            outcome = "not run"
+            detail = f"only with {caveats[test]}" if test in caveats else ""
+
         counts[outcome] += 1
         if outcome != "passed" or detail:
             print(f"{outcome}: {test}" + (f" ({detail})" if detail else ""))
         print_late(test, result.timings if result else ())
-    for earlier, names in carried.items():
-        print(f"carried over from {earlier[:9]}, since no later change can affect them:", *names)
+
     print(f"{commit[:9]}:", ", ".join(f"{counts[outcome]} {outcome}" for outcome in ("passed", "failed", "flaky", "not run")))
     return counts["failed"] + counts["not run"] == 0

@@ -11,8 +11,10 @@ import sys
 import tempfile
 import time
 import unittest
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import gate
 import header
 import inputs
 import planning
@@ -37,6 +39,11 @@ class Planning(unittest.TestCase):
         durations = {"slow": 100, "quick": 10, "light": 60, "middle": 40}
         tests = [Test(name, 0.5 if name == "light" else math.inf) for name in durations]
         self.assertEqual([test.name for test in planning.shortest_within(tests, 70, durations)], ["quick", "middle", "light"])
+
+    def test_the_fixed_part_of_the_gate_fits_into_two_hours(self):
+        durations = planning.read_durations()
+        tests = gate.fixed_tests(header.load(header.E2E, []), durations)
+        self.assertLessEqual(sum(planning.cost(test, durations) for test in tests), 7200)
 
 
 class Inputs(unittest.TestCase):
@@ -85,7 +92,6 @@ class Checkouts(unittest.TestCase):
         for directory in ("control", "first/tests/e2e/a", "first/tests/oracles", "first/docs", "first/tools/a/tool", "first.bin", "second.bin"):
             (self.top / directory).mkdir(parents=True)
         (first / "tests/oracles/fetch").symlink_to(shutil.which("true"))
-        (first / "tests/e2e/durations.tsv").write_text("")
         (first / "docs/guide.md").write_text("true\n")
         (first / "tools/a/tool/main.rs").write_text("")
         for name, last_line in [("one", "bash $(dirname $0)/../../../docs/guide.md"), ("two", ": tool"), ("three", "")]:
@@ -139,15 +145,18 @@ class Checkouts(unittest.TestCase):
         self.assertIn("line 3 is no entry", self.output)
 
         self.git("first", "commit", "--allow-empty", "-m", "next")
-        self.assertEqual(self.run_in("first", "--verdict"), (1, []))
+        self.assertEqual(self.run_in("first", "--verdict"), (0, []))
 
-    def test_a_pass_after_a_failure_is_flaky(self):
+    def test_a_pass_after_a_failure_is_flaky_on_a_later_commit_too(self):
         (self.top / "control/fail-two").touch()
         self.assertEqual(self.run_in("first", "--resume"), (1, ["one", "three", "two", "two"]))
         self.assertEqual(json.loads(self.ledger("first").read_text().splitlines()[-1])["retries"], 1)
         self.assertEqual(self.run_in("first", "--verdict")[0], 1)
         (self.top / "control/fail-two").unlink()
-        self.assertEqual(self.run_in("first", "--resume"), (0, ["two"]))
+        with (self.top / "first/tests/e2e/a/three.sh").open("a") as script:
+            script.write(": edited\n")
+        self.git("first", "commit", "-am", "another test")
+        self.assertEqual(self.run_in("first", "--resume"), (0, ["three", "two"]))
         self.assertEqual(self.run_in("first", "--verdict")[0], 0)
         self.assertIn("flaky: a/two", self.output)
 
@@ -180,32 +189,78 @@ class Checkouts(unittest.TestCase):
         os.utime(program, (built_at, built_at))
         program.with_suffix(".d").write_text(f"{program}: {self.top}/first/tools/a/tool/main.rs\n")
 
-    def test_a_pass_is_carried_over_until_a_change_can_affect_it(self):
+    def edit(self, path, text):
+        (self.top / "first" / path).parent.mkdir(parents=True, exist_ok=True)
+        (self.top / "first" / path).write_text(text)
+        self.git("first", "add", ".")
+        self.git("first", "commit", "-m", path)
+
+    def test_a_pass_stands_until_the_product_or_a_helper_changes(self):
         self.build(built_at=time.time() + 60)
-        (self.top / "control/fail-three").touch()
         self.run_in("first", "--resume")
-        (self.top / "control/fail-three").unlink()
-        (self.top / "first/docs/guide.md").write_text(": edited\n")
-        self.git("first", "commit", "-am", "guide")
+        self.edit("docs/guide.md", ": edited\n")
         self.assertEqual(self.run_in("first", "--verdict")[0], 1)
-        self.assertEqual(self.run_in("first", "--resume"), (0, ["one", "three"]))
+        self.assertEqual(self.run_in("first", "--resume"), (0, ["one"]))
         self.assertEqual(self.run_in("first", "--verdict")[0], 0)
-        self.assertRegex(self.output, r"carried over from \w+, .*: a/two\n")
-        (self.top / "first/tools/a/tool/main.rs").write_text("changed")
-        self.git("first", "commit", "-am", "tool")
-        self.assertEqual(self.run_in("first", "--resume"), (0, ["two"]))
+
+        self.edit("tools/a/tool/main.rs", "changed")
+        self.assertEqual(self.run_in("first", "--verdict")[0], 1)
+        self.assertEqual(self.run_in("first", "--resume"), (0, ["one", "three", "two"]))
+
+    def test_only_a_change_of_the_product_or_the_script_excuses_a_failure(self):
+        self.build(built_at=time.time() + 60)
+        (self.top / "control/fail-one").touch()
+        self.run_in("first", "--resume")
+        (self.top / "control/fail-one").unlink()
+        self.edit("docs/guide.md", ": edited\n")
+        self.run_in("first", "--resume")
+        self.run_in("first", "--verdict")
+        self.assertIn("flaky: a/one\n", self.output)
+
+        self.edit("tools/a/tool/main.rs", "repaired")
+        self.run_in("first", "--resume")
+        self.run_in("first", "--verdict")
+        self.assertIn("3 passed, 0 failed, 0 flaky, 0 not run", self.output)
+
+    def release_with_a_long_test(self):
+        """Commits a ledger in which `two` has taken three hours, 40 days ago. Then changes a file that no test covers."""
+        self.build(built_at=time.time() + 60)
+        self.assertEqual(self.run_in("first", "--release", "--resume"), (0, ["one", "three", "two"]))
+        entries = [json.loads(line) for line in self.ledger("first").read_text().splitlines()]
+        entries[2] |= {"seconds": 3 * 3600, "at": (datetime.now(UTC) - timedelta(days=40)).isoformat()}
+        self.ledger("first").unlink()
+        self.edit("releases/1.0/ledger.ndjson", "".join(json.dumps(entry) + "\n" for entry in entries))
+        self.assertEqual(self.run_in("first", "--release", "--verdict")[0], 0)
+        self.edit("scripts/other", "new")
+
+    def test_a_long_test_joins_the_gate_when_its_code_changes(self):
+        self.release_with_a_long_test()
+        self.assertEqual(self.run_in("first", "--release", "--resume"), (0, ["one", "three"]))
+        self.assertEqual(self.run_in("first", "--release", "--verdict")[0], 0)
+        self.assertIn("not due: a/two (passed 40 days ago", self.output)
+
+        self.edit("tools/a/tool/main.rs", "changed")
+        self.assertEqual(self.run_in("first", "--release", "--resume"), (0, ["one", "three", "two"]))
+
+    def test_a_long_test_that_has_failed_stays_in_the_gate(self):
+        self.release_with_a_long_test()
+        (self.top / "control/fail-two").touch()
+        self.run_in("first", "--resume")
+        self.assertEqual(self.run_in("first", "--release", "--verdict")[0], 1)
+        self.assertIn("failed: a/two\n", self.output)
+
+        self.edit("scripts/other", "changed")
+        self.run_in("first", "--release", "--list", "tests")
+        self.assertIn("a/two", self.output.split())
 
     def test_a_build_from_another_checkout_hides_no_change(self):
         (self.top / "first/tools/a/other").mkdir()
         (self.top / "first.bin/other.d").write_text(f"other: {self.top}/first/tools/a/other/main.rs\n")
-        self.build(built_at=time.time() + 60)
-        self.assertEqual(self.run_in("first", "--resume")[0], 0)
-        (self.top / "first/tools/a/tool/main.rs").write_text("changed")
-        self.git("first", "commit", "-am", "tool")
+        self.release_with_a_long_test()
+        self.edit("tools/a/tool/main.rs", "changed")
         (self.top / "first.bin/tool.d").write_text(f"tool: {self.top}/second/tools/a/tool/main.rs\n")
-        self.assertEqual(self.run_in("first", "--verdict")[0], 1)
-        self.assertIn("not built from this checkout: tool\n", self.output)
-        self.assertIn("2 passed, 0 failed, 0 flaky, 1 not run", self.output)
+        self.run_in("first", "--release", "--list", "tests")
+        self.assertIn("a/two", self.output.split())
         self.run_in("first", "--affected", "HEAD~", "--list", "tests")
         self.assertEqual(self.output.split(), ["a/two"])
 

@@ -7,7 +7,9 @@ import time
 import unittest
 from pathlib import Path
 
+import gate
 import header
+import planning
 from admission import in_start_order, next_admitted
 from header import HeaderError, Test
 from sandbox import TIMED_OUT
@@ -17,7 +19,7 @@ from schedule import Scheduler, read_skipped_parts
 class Headers(unittest.TestCase):
     def test_all_fields_are_read(self):
         script = "#!/bin/bash\n# About.\n# Weight: 1.5\n# Needs: root, need_kafka, need a=b\n# Shares: kafka\n# Suite: smoke\nneed_kafka\n"
-        self.assertEqual(header.parse("a/b", script), Test("a/b", 1.5, ("need_kafka", "need a=b"), True, "kafka", True))
+        self.assertEqual(header.parse("a/b", script), Test("a/b", 1.5, ("need_kafka", "need a=b"), True, "kafka", "smoke"))
 
     def test_invalid_headers_are_rejected(self):
         for script in ["true\n# Weight: 1\n", "# Weight: 0\n", "# Weight: 1\n# Shares: redis\n", "# Weight: 1\nneed_kafka\n"]:
@@ -30,9 +32,9 @@ class Headers(unittest.TestCase):
             expected = header.load(header.E2E, [f"platform/whole-{loaded[1]}-*"])[0].name if loaded else None
             self.assertEqual(test.after, expected, test.name)
 
-    def test_release_set_has_every_command_and_stage_that_others_need(self):
+    def test_every_gate_has_every_command_and_stage_that_others_need(self):
         tests = header.load(header.E2E, [])
-        release = [test for test in tests if not test.is_extended]
+        release = gate.fixed_tests(tests, planning.read_durations())
         self.assertLess(len(release), len(tests))
         self.assertLessEqual({test.after for test in release} - {None}, {test.name for test in release})
         commands = {path.name for path in header.ROOT.glob("tools/*/*")}
@@ -44,7 +46,7 @@ class Headers(unittest.TestCase):
         self.assertEqual(named_commands(release), named_commands(tests))
 
     def test_every_area_has_a_smoke_test(self):
-        areas = {test.name.split("/")[0] for test in header.load(header.E2E, []) if test.is_smoke}
+        areas = {test.name.split("/")[0] for test in header.load(header.E2E, []) if test.suite == "smoke"}
         self.assertEqual(areas, {path.name for path in (header.ROOT / "tools").iterdir()})
 
 

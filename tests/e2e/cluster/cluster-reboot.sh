@@ -3,7 +3,6 @@
 # fails, although the run is killed.
 # Weight: all
 # Needs: root, need_cluster_hosts
-# Suite: extended
 # shellcheck source=tests/e2e/lib.sh
 . "$(dirname "$0")/../lib.sh"
 uses cluster application

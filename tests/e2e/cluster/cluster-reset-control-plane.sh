@@ -2,7 +2,6 @@
 # cluster-reset takes one of three control planes out of the cluster, and cluster-up joins it again.
 # Weight: 2
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster recovery
 cluster_lab ha

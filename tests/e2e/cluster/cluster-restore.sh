@@ -3,6 +3,7 @@
 # from them: with the keys of that time, without its PKI, and on a new disk.
 # Weight: 1
 # Needs: root, need_cluster_hosts
+# Suite: gate
 . "$(dirname "$0")/../lib.sh"
 uses cluster recovery
 cluster_lab small

@@ -3,7 +3,6 @@
 # each run, and refuses a shortcut.
 # Weight: 2
 # Needs: root, need_cluster_hosts
-# Suite: extended
 # shellcheck disable=SC2016 # for jq
 . "$(dirname "$0")/../lib.sh"
 uses cluster recovery

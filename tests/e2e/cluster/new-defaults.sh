@@ -2,7 +2,6 @@
 # A cluster that release 0.3.0 has built from the required keys gets the safe defaults, without a failed request.
 # Weight: 2
 # Needs: root, need_cluster_hosts, need_former_cluster_commands
-# Suite: extended
 # shellcheck disable=SC2016 # for jq
 . "$(dirname "$0")/../lib.sh"
 uses cluster settings application previous-release

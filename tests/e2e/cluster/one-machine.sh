@@ -3,7 +3,6 @@
 # Commands: bareplane, cluster-flow.
 # Weight: 1
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster
 is_root || skip "hosts need root"

@@ -2,7 +2,6 @@
 # What containers cannot show: node-prep, runtime-config and os-harden on a machine with its own kernel, across a reboot.
 # Weight: all
 # Needs: root, need_machine
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses oracles packages ipmi machine
 is_root || skip "building the disk needs root"

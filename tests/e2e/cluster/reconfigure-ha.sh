@@ -2,7 +2,6 @@
 # A flag and Pod Security reach three API servers without a failed request, although cluster-up is killed.
 # Weight: 2
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster settings
 cluster_lab ha

@@ -2,7 +2,6 @@
 # While one control plane is dead, cluster-renew renews the other nodes, and etcd keeps its quorum.
 # Weight: 1.5
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster recovery
 cluster_lab ha

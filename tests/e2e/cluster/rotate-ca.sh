@@ -3,7 +3,6 @@
 # request to the application fails, and the former credentials are refused.
 # Weight: 2
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster application recovery
 cluster_lab safe-ha+

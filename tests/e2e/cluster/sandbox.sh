@@ -4,7 +4,6 @@
 # Commands: bareplane, cluster-flow, ha-drill.
 # Weight: all
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 is_root || skip "hosts need root"
 traces() {

@@ -3,7 +3,6 @@
 # balancers too. A rotation then reaches all of them.
 # Weight: 2
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 is_root || skip "hosts need root"
 uses cluster settings

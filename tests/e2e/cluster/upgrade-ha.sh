@@ -3,7 +3,6 @@
 # are rolled back. The real kubeadm does not install a deleted kube-proxy again.
 # Weight: all
 # Needs: root, need_cluster_hosts
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses cluster
 cluster_lab ha 1.33.4

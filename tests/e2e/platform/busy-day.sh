@@ -4,7 +4,6 @@
 # Commands: bareplane monitor, cluster-verify, zbx-sync, zbx-send.
 # Weight: 1
 # Needs: root, need_zabbix, need_kubernetes
-# Suite: extended
 [ -n "${IS_ISOLATED:-}" ] || [ "$EUID" != 0 ] || IS_ISOLATED=yes exec unshare --mount --net "$0"
 . "$(dirname "$0")/../lib.sh"
 uses reporter controlplane

@@ -3,6 +3,7 @@
 # add-ons work together.
 # Weight: all
 # Needs: root, need_platform
+# Suite: gate
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"
 uses platform settings

@@ -3,6 +3,7 @@
 # and Argo CD deploys it.
 # Weight: all
 # Needs: root, need_platform
+# Suite: gate
 # After: platform/whole-1-cluster
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"

@@ -2,6 +2,7 @@
 # Step 10 of docs/whole-platform.md: during a minor upgrade no request fails, and no line of the application is lost.
 # Weight: all
 # Needs: root, need_platform
+# Suite: gate
 # After: platform/whole-2-delivery
 # shellcheck disable=SC2016 # for jq and the hosts' shells
 . "$(dirname "$0")/../lib.sh"

@@ -3,7 +3,6 @@
 # so none may hide another. A reboot of all hosts sends none.
 # Weight: all
 # Needs: root, need_platform
-# Suite: extended
 # After: platform/whole-1-cluster
 . "$(dirname "$0")/../lib.sh"
 uses platform platform/alarms

@@ -3,7 +3,6 @@
 # back from the encrypted backup in S3.
 # Weight: all
 # Needs: root, need_platform
-# Suite: extended
 # After: platform/whole-1-cluster
 # shellcheck disable=SC2016 # for the hosts' shells
 . "$(dirname "$0")/../lib.sh"

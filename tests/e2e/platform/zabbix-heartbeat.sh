@@ -5,7 +5,6 @@
 # Commands: bareplane monitor, zbx-sync.
 # Weight: 1
 # Needs: root, need_zabbix_proxy
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses reporter
 { is_root && need_zabbix_proxy; } || skip "root or Zabbix is missing"

@@ -5,7 +5,6 @@
 # Weight: 1.5
 # Needs: root, need_analyses
 # Shares: kafka
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses analyses
 need_analyses || skip "a component is missing"

@@ -3,7 +3,6 @@
 # with an executor. After an edit, it replaces the pods of the jobs. Commands: dag-render, spark-render, nifi-flow, lake-query.
 # Weight: all
 # Needs: root, need_cluster_hosts, need_stream_site, need_analyses, need_seaweedfs, need_airflow, need_spark_jars s3
-# Suite: extended
 . "$(dirname "$0")/../lib.sh"
 uses stream-site analyses s3 seaweedfs airflow spark-image
 { need_stream_site && need_analyses && need_seaweedfs && need_airflow && need_spark_jars s3; } || skip "a component is missing"
