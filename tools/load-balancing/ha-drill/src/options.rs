@@ -73,7 +73,7 @@ pub(crate) struct Options {
     /// Time limit for each client's request
     #[arg(long, value_name = "TIME", default_value = "300ms", help_heading = "How")]
     deadline: cli::Duration,
-    /// How long to send clients
+    /// How long to send clients, not counting the command that injects the fault
     #[arg(long, value_name = "TIME", default_value = "10s", help_heading = "How")]
     duration: cli::Duration,
     /// When to break something, after the first client

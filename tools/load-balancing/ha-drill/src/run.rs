@@ -175,7 +175,9 @@ impl Drill {
 
         let inject_duration = fault_at.elapsed();
         if inject_result.is_ok() {
-            is_cancelled |= self.cancellation.sleep_until(started_at + self.duration);
+            // The fault may only have begun now, and a slow command must not use up the time in which it is observed.
+            let observation = self.duration.saturating_sub(self.inject_after);
+            is_cancelled |= self.cancellation.sleep_until(Instant::now() + observation);
         }
 
         let samples = load.finish();

@@ -97,6 +97,15 @@ fn measures_a_temporary_outage() {
 }
 
 #[test]
+fn observes_a_fault_whose_command_outlasts_the_duration() {
+    let dir = tempfile::tempdir().unwrap();
+    let outcome = drill(&dir, &format!("sleep 2; {INJECT_SCRIPT}"), HEAL_SCRIPT).run_once(1);
+    let (run, samples) = outcome.measurement.unwrap();
+    let last_start = samples.iter().map(|sample| sample.started_at).max().unwrap();
+    assert!(last_start > Duration::from_millis(2500) && run.errors.contains_key("eof"), "{run:?}");
+}
+
+#[test]
 fn repairs_a_lasting_fault_after_the_run() {
     let dir = tempfile::tempdir().unwrap();
     let outcome = drill(&dir, INJECT_SCRIPT, HEAL_SCRIPT).run_once(1);
