@@ -9,34 +9,28 @@
 
 uses oracles
 
-PREVIOUS_COMMIT=8db72d66
+PREVIOUS_COMMIT=0f2a3770
 PREVIOUS=$ORACLES_CACHE/release-$PREVIOUS_COMMIT
 # The commands under comparison. Naming them here also makes the runner repeat a test when one has changed.
 COMPARED_COMMANDS=(bareplane inventory kafka-topics dag-render db-capture copy-diff db-extract kafka-relay stream-agg lake-sink
   kafka-lag log-tail log-parse efk-ship es-query tag-watch helm-bump chart-push)
 
-need_previous_release() { need_release $PREVIOUS_COMMIT "${COMPARED_COMMANDS[@]}"; }
+CLUSTER_BUILDERS=(cluster-flow ssh-fan net-plan node-step hosts-render repo-setup node-prep runtime-config lb-render lb-apply
+  kubeadm-init kubeadm-join cluster-verify)
 
-# The last release that built a cluster without the safe defaults.
-FORMER_CLUSTER_COMMIT=0f2a3770
-need_former_cluster_commands() {
-  need_release $FORMER_CLUSTER_COMMIT cluster-flow ssh-fan inventory net-plan node-step hosts-render repo-setup node-prep \
-    runtime-config lb-render lb-apply kubeadm-init kubeadm-join cluster-verify
-}
-
-# need_release COMMIT COMMAND…: builds these commands into $ORACLES_CACHE/release-COMMIT/bin.
-need_release() {
-  local release=$ORACLES_CACHE/release-$1 names=("${@:2}")
-  [ "$(cat "$release/commands" 2>/dev/null)" != "${names[*]}" ] || return 0
-  say "building the release $1, once, into $release (minutes)"
-  rm -rf "$release" && mkdir -p "$release/bin"
-  git -C "$ROOT" archive "$1" | tar -xC "$release" || { say "in a shallow clone, run \`git fetch --unshallow\`" && return 1; }
+# Builds those commands into $PREVIOUS/bin.
+need_previous_release() {
+  local names=("${COMPARED_COMMANDS[@]}" "${CLUSTER_BUILDERS[@]}")
+  [ "$(cat "$PREVIOUS/commands" 2>/dev/null)" != "${names[*]}" ] || return 0
+  say "building the release $PREVIOUS_COMMIT, once, into $PREVIOUS (minutes)"
+  rm -rf "$PREVIOUS" && mkdir -p "$PREVIOUS/bin"
+  git -C "$ROOT" archive $PREVIOUS_COMMIT | tar -xC "$PREVIOUS" || { say "in a shallow clone, run \`git fetch --unshallow\`" && return 1; }
   # In today's target directory, Cargo would take one release's crates for the other's.
-  local target=$release.target
-  (cd "$release" && with_real_clock env -u RUSTC_WORKSPACE_WRAPPER CARGO_TARGET_DIR="$target" \
+  local target=$PREVIOUS.target
+  (cd "$PREVIOUS" && with_real_clock env -u RUSTC_WORKSPACE_WRAPPER CARGO_TARGET_DIR="$target" \
     cargo build --quiet --locked "${names[@]/#/--bin=}") || return 1
-  mv "${names[@]/#/$target/debug/}" "$release/bin" && rm -rf "$target"
-  echo "${names[*]}" >"$release/commands"
+  mv "${names[@]/#/$target/debug/}" "$PREVIOUS/bin" && rm -rf "$target"
+  echo "${names[*]}" >"$PREVIOUS/commands"
 }
 
 IS_UPGRADED=""
@@ -74,3 +68,18 @@ differ() {
 
 # status_of COMMAND…: leaves only its status to compare.
 status_of() { "$@" >&2; }
+
+# Runs the tasks of dag.py in their order, and prints the status of each.
+run_dag() {
+  local id command status
+  python3 -c 'import json, shlex, sys
+names = {}
+exec(open("dag.py").read().split("\nimport ")[0], names)
+for step in names["STEPS"]:
+    print(step["id"], " | ".join(map(shlex.join, step["programs"])))' >tasks
+  while read -r -u 3 id command; do
+    status=0
+    bash -o pipefail -c "$command" >&2 || status=$?
+    echo "$id $status"
+  done 3<tasks
+}

@@ -1,12 +1,12 @@
 #!/bin/bash
 # A cluster that release 0.3.0 has built from the required keys gets the safe defaults, without a failed request.
 # Weight: 2
-# Needs: root, need_cluster_hosts, need_former_cluster_commands
+# Needs: root, need_cluster_hosts, need_previous_release
 # shellcheck disable=SC2016 # for jq
 . "$(dirname "$0")/../lib.sh"
 uses cluster settings application previous-release
 is_root || skip "hosts need root"
-need_former_cluster_commands || skip "the former release cannot be built"
+need_previous_release || skip "the former release cannot be built"
 trap 'status=$?; cluster_down; end_test $status' EXIT
 cd "$WORK"
 chmod a+x .
@@ -15,7 +15,7 @@ chmod a+x .
 install_commands() { mkdir -p bin && find "$1" -maxdepth 1 -type f -executable -exec cp --remove-destination -t bin {} +; }
 CURRENT_BIN=$BAREPLANE_BIN
 install_commands "$CURRENT_BIN"
-install_commands "$ORACLES_CACHE/release-$FORMER_CLUSTER_COMMIT/bin"
+install_commands "$PREVIOUS/bin"
 export BAREPLANE_BIN=$WORK/bin PATH=$WORK/bin:$PATH
 up() { flow cluster-up "$@" "$WORK/platform.yaml"; }
 

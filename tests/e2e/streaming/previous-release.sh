@@ -29,20 +29,6 @@ add_snapshot_source() {
 render() { dag-render --document "$PWD/pipeline.yaml" --state "$PWD/state" --out dag.py pipeline.yaml && mkdir -p state; }
 add_rows() { sql "insert into orders (amount) select n % 97 from generate_series(1, 500) n; insert into calls select from generate_series(1, 20)"; }
 
-# Runs the DAG's tasks in their order, and prints the status of each.
-run_dag() {
-  local id command status
-  python3 -c 'import json, shlex, sys
-names = {}
-exec(open("dag.py").read().split("\nimport ")[0], names)
-for step in names["STEPS"]:
-    print(step["id"], " | ".join(map(shlex.join, step["programs"])))' >tasks
-  while read -r -u 3 id command; do
-    status=0
-    bash -o pipefail -c "$command" >&2 || status=$?
-    echo "$id $status"
-  done 3<tasks
-}
 tables() { for table in orders calls orders_hourly; do pyiceberg rows "$PWD/lake/$table"; done; }
 # round SQL: the rows of the copy must also be those of the source, since twins can be wrong in the same way.
 round() {
