@@ -63,6 +63,9 @@ proved "both twins have promoted, rolled back and reverted with the previous rel
 
 upgrade_twin
 round 0 1.5.0 1.4.0 update
+expect 1 as_twin new guide promote
+assert_stderr 'is withdrawn'
+both 0 guide allow
 round 0 1.5.0 1.5.0 guide promote
 round 0 1.5.0 1.4.0 guide rollback
 proved "today's commands keep the previous release's revert, and roll back in its history"

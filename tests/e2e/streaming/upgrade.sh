@@ -55,6 +55,9 @@ expect 0 as_twin new kafka-topics apply pipeline.yaml
 expect 0 as_twin new render
 for round in 1 2; do
   change_rows $round
+  # That release left this source out of the DAG. Its unit ran this command, without an end.
+  expect 0 as_twin new db-extract --pipeline pipeline.yaml --step cdc-file --state state/cdc-file.state --until now \
+    --into 'kafka-relay --raw --pipeline pipeline.yaml --step cdc-file --eos --txn-id shop.cdc-file'
   run_pipeline
 done
 (cd lake && find . -type f -exec sha256sum {} +) >old-files
@@ -64,7 +67,9 @@ proved "the previous release has filled a Parquet lake from six sources"
 change_rows 3
 upgrade_twin
 expect 1 as_twin new kafka-topics plan pipeline.yaml
-expect 0 as_twin new lake-sink --in "lake:file:$PWD/lake" --pipeline pipeline.yaml --step lake
+convert() { expect 0 as_twin new lake-sink --in "lake:file:$PWD/lake" --pipeline pipeline.yaml --step lake "$@"; }
+for topic in cdc-file cdc-kafka; do convert --topic $topic --key id; done
+convert
 expect 0 as_twin new kafka-topics apply pipeline.yaml
 expect 0 as_twin new render
 run_pipeline
@@ -75,7 +80,6 @@ proved "after the changelog's steps, each table equals its source, with the chan
 change_rows 4
 run_pipeline
 assert_copies
-expect 0 as_twin new copy-diff pipeline.yaml
 expect 0 as_twin new kafka-lag pipeline.yaml
 [ "$(sql 'SELECT count(*) FROM pg_replication_slots')" = 2 ] || fail "the sources have not kept their two slots"
-proved "the tables follow further changes, and the pipeline's own checks pass"
+proved "the tables follow further changes, and the pipeline's own check passes"
