@@ -162,7 +162,7 @@ def efk_ship_spool(trial: Trial) -> None:
     trial.expect(elastic.document_count, trial.size, "documents")
 
 
-@entry("fluent-out", "send from a pipe to fluent-in", size=5000, unit="events", streams=True)
+@entry("fluent-out", "send from a pipe to fluent-in", size=50_000, unit="events", streams=True)
 def fluent_out(trial: Trial) -> None:
     port = free_port()
     start_program(trial, ["sh", "-c", f"exec fluent-in --listen 127.0.0.1:{port} >received"], port)

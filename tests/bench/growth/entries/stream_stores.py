@@ -14,6 +14,8 @@ SINK = ["lake-sink", *LAKE, "--topic", "orders"]
 BY_DAY = ["--partition", "dt=day(ts)"]
 ORDERS_PER_DAY = 24
 ORDERS_PER_COMMIT = 20
+# Memory grows with the input until this many changes fill a batch.
+CHANGE_BATCH = 50_000
 QUERIED_ORDERS = 2000
 
 
@@ -145,7 +147,7 @@ def load_csv(trial: Trial) -> None:
     trial.expect(load_orders(trial, rows), trial.size, "rows")
 
 
-@entry("warehouse-load", "merge change records, from a pipe", size=2000, unit="changes", streams=True)
+@entry("warehouse-load", "merge change records, from a pipe", size=CHANGE_BATCH, unit="changes", streams=True)
 def load_changes(trial: Trial) -> None:
     records, remaining = changes(trial, trial.size)
     lines = trial.write_records("changes.ndjson", records)
@@ -177,7 +179,7 @@ def put_messages(trial: Trial) -> None:
     trial.expect(put_orders(trial, "--messages", stdin=trial.write_records("messages.ndjson", messages)), trial.size, "rows")
 
 
-@entry("nosql-put", "change records, to Redis", size=2000, unit="changes", streams=True)
+@entry("nosql-put", "change records, to Redis", size=CHANGE_BATCH, unit="changes", streams=True)
 def put_changes(trial: Trial) -> None:
     records, remaining = changes(trial, trial.size)
     trial.expect(put_orders(trial, trial.write_records("changes.ndjson", records)), remaining, "rows")
