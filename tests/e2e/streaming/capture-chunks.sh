@@ -32,6 +32,7 @@ assert_copied() {
 
 pg "CREATE TABLE big (id int PRIMARY KEY, note text); INSERT INTO big SELECT n, md5(n::text) FROM generate_series(1, $ROWS) n"
 describe_database "postgres://app@127.0.0.1:$(cat pg/port)/postgres"
+publish_new_tables
 for SOURCE in pg maria; do
   if [ $SOURCE = maria ]; then
     sql <<<"CREATE TABLE big (id int PRIMARY KEY, note text); INSERT INTO big SELECT seq, md5(seq) FROM seq_1_to_$ROWS"
