@@ -87,7 +87,7 @@ kill -HUP -- -$run
 finish_apply 0
 [ "$(grep -l held.example hosts/*/etc/{hosts,prepared-with} | wc -l)" = 6 ] || fail "a host lacks the applied document"
 ! grep -r marker-of-a-value hosts || fail "a host got an add-on's values"
-has_no_run_dirs || fail "a directory is left"
+has_no_run_dirs || fail "a directory is left: $(find hosts -name 'run-*' && cat held.err && pgrep -af bareplane/run-)"
 proved "a plan, a second apply, an edit of the document and a hangup leave a run alone"
 
 start_apply
