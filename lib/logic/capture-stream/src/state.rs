@@ -168,7 +168,7 @@ pub enum Entry {
     Checkpoint(Box<Checkpoint>, usize),
     /// A part of those rows, by its number; an empty one is removed.
     Overlap(usize, Vec<(i64, String)>),
-    /// A part of the keys that the rule `dedupe` of a source has seen, by its name; an empty one is removed.
+    /// A part of the keys that a `dedupe` rule has seen, by its name; an empty one is removed.
     Keys(String, String),
     /// The columns of a table that wait for approval; `None` if there are none.
     Waiting(String, Option<WaitingColumns>),

@@ -26,6 +26,7 @@ use process::StopSignal;
 use streaming_records::SourceColumns;
 
 use self::one_table::OneTable;
+use self::seen_keys::SeenKeys;
 use self::snapshot::Snapshot;
 use crate::broker::Broker;
 use crate::job::Job;
@@ -86,6 +87,7 @@ pub(crate) struct Run<'a> {
     selection: Selection<'a>,
     tables: BTreeMap<String, Table>,
     followed: Tables,
+    seen_keys: SeenKeys,
     /// What only an entry of `sources` has.
     one_table: Option<OneTable<'a>>,
     /// The table whose snapshot is worked on.
@@ -106,6 +108,7 @@ impl<'a> Run<'a> {
         declared_topic: Option<Rc<DeclaredTopic>>,
     ) -> Self {
         let state = broker.state().source.clone();
+        let seen_keys = SeenKeys::new(broker.state().keys.clone());
         let one_table = match (job.source, declared_topic) {
             (Some(source), Some(topic)) => Some(OneTable::new(source, topic, broker.state())),
             _ => None,
@@ -120,6 +123,7 @@ impl<'a> Run<'a> {
             selection: Selection::empty(job.capture),
             tables: BTreeMap::new(),
             followed: Tables::new(),
+            seen_keys,
             one_table,
             copying: None,
             reported_at: None,

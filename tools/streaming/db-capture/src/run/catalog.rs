@@ -326,6 +326,7 @@ impl Run<'_> {
         }
 
         self.tables.remove(name);
+        self.remove_stored_keys(name);
         self.broker.put(&Entry::Table(name.to_owned(), None))
     }
 

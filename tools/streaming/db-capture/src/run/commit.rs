@@ -67,6 +67,7 @@ impl Run<'_> {
     }
 
     pub(super) fn save_tables(&mut self) -> cli::Result<()> {
+        self.seen_keys.save(self.broker)?;
         self.save_checkpoint()?;
         for (name, Table { state, saved, publisher, snapshot, .. }) in &mut self.tables {
             let bookmark = self.followed.get(name).map(|table| &table.bookmark);

@@ -9,7 +9,6 @@ use pipeline::{Mode, Source};
 use streaming_records::{Checkpoint, Position, SourceColumns};
 
 use super::cursor::Cursor;
-use super::seen_keys::SeenKeys;
 use super::{Failure, Run, Table};
 use crate::publisher::DeclaredTopic;
 
@@ -25,8 +24,6 @@ pub(super) struct OneTable<'a> {
     /// The ID of the request that the key `resnapshot` has made in this run.
     pub(super) own_request: u64,
     pub(super) cursor: Cursor,
-    /// `None` in the mode `snapshot`, whose keys count only within one snapshot.
-    pub(super) seen_keys: Option<SeenKeys>,
 }
 
 impl<'a> OneTable<'a> {
@@ -40,11 +37,6 @@ impl<'a> OneTable<'a> {
             checkpoint,
             own_request: 0,
             cursor: Cursor::default(),
-            seen_keys: if source.mode == Mode::Snapshot {
-                None
-            } else {
-                Some(SeenKeys::new(state.keys.clone()))
-            },
         }
     }
 }
@@ -220,10 +212,7 @@ impl Run<'_> {
     }
 
     pub(super) fn save_checkpoint(&mut self) -> cli::Result<()> {
-        let Some(OneTable { checkpoint, saved, seen_keys, .. }) = &mut self.one_table else { return Ok(()) };
-        if let Some(seen_keys) = seen_keys {
-            seen_keys.save(self.broker)?;
-        }
+        let Some(OneTable { checkpoint, saved, .. }) = &mut self.one_table else { return Ok(()) };
         if checkpoint == saved {
             return Ok(());
         }

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use cleaner::{Cleaned, ColumnTrace};
 use cli::{Context, Error};
+use pipeline::Mode;
 use streaming_records::{Position, SourceColumns};
 
 use super::snapshot::Snapshot;
@@ -176,22 +177,22 @@ impl Run<'_> {
             return Ok(Cleaned { lines, rejects: Vec::new() });
         }
 
+        let key_prefix = self.key_prefix(name);
         let Some(table) = self.tables.get_mut(name) else { return Ok(Cleaned::default()) };
-        let seen_keys = self.one_table.as_mut().and_then(|one_table| one_table.seen_keys.as_mut());
         let (_, cleaner) = match &mut table.cleaner {
             Some(compiled) if compiled.0 == *columns => compiled,
             slot => {
                 let mut cleaner = job.cleaner(rules, columns)?;
-                if let Some(seen_keys) = &seen_keys {
-                    seen_keys.give_to(&mut cleaner)?;
+                if let Some(prefix) = &key_prefix {
+                    self.seen_keys.give_to(prefix, &mut cleaner)?;
                 }
                 slot.insert((columns.clone(), cleaner))
             }
         };
 
         let cleaned = cleaner.clean(&lines)?;
-        if let Some(seen_keys) = seen_keys {
-            seen_keys.take_from(cleaner);
+        if let Some(prefix) = &key_prefix {
+            self.seen_keys.take_from(prefix, cleaner);
         }
         for warning in cleaner.take_warnings() {
             cli::warn_once(format!("{name}: {}", warning.message), warning.hint.unwrap_or_default());
@@ -203,8 +204,21 @@ impl Run<'_> {
     pub(super) fn forget_keys(&mut self, name: &str) {
         self.table(name).cleaner = None;
         self.record_hash_keys(name);
-        if let Some(seen_keys) = self.one_table.as_mut().and_then(|one_table| one_table.seen_keys.as_mut()) {
-            seen_keys.clear();
+        self.remove_stored_keys(name);
+    }
+
+    pub(super) fn remove_stored_keys(&mut self, name: &str) {
+        if let Some(prefix) = self.key_prefix(name) {
+            self.seen_keys.clear(&prefix);
+        }
+    }
+
+    /// Returns the prefix of a table's stored keys; `None` for a source whose keys count only within one snapshot.
+    fn key_prefix(&self, name: &str) -> Option<String> {
+        match self.job.source {
+            None => Some(format!("{name}/")),
+            Some(source) if source.mode == Mode::Snapshot => None,
+            Some(_) => Some(String::new()),
         }
     }
 

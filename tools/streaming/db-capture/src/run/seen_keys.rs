@@ -1,4 +1,6 @@
-//! Keeps the keys of a source's `dedupe` rules in the state, so that a later run finds the duplicates of earlier rows.
+//! Keeps the keys of `dedupe` rules in the state, so that a later run finds the duplicates of earlier rows.
+//!
+//! The name of a part starts with a prefix: `TABLE/` in a capture, and nothing in a source.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +21,19 @@ impl SeenKeys {
         Self { parts, unsaved: BTreeSet::new() }
     }
 
-    pub(super) fn give_to(&self, cleaner: &mut TableCleaner) -> cli::Result<()> {
-        cleaner.restore_keys(&self.parts)
+    pub(super) fn give_to(&self, prefix: &str, cleaner: &mut TableCleaner) -> cli::Result<()> {
+        let mut own_parts = BTreeMap::new();
+        for (name, text) in &self.parts {
+            if let Some(own_name) = name_in_table(name, prefix) {
+                own_parts.insert(own_name.to_owned(), text.clone());
+            }
+        }
+        cleaner.restore_keys(&own_parts)
     }
 
-    pub(super) fn take_from(&mut self, cleaner: &mut TableCleaner) {
-        for (name, text) in cleaner.take_changed_keys() {
+    pub(super) fn take_from(&mut self, prefix: &str, cleaner: &mut TableCleaner) {
+        for (own_name, text) in cleaner.take_changed_keys() {
+            let name = format!("{prefix}{own_name}");
             self.unsaved.insert(name.clone());
             if text.is_empty() {
                 self.parts.remove(&name);
@@ -34,8 +43,9 @@ impl SeenKeys {
         }
     }
 
-    pub(super) fn clear(&mut self) {
-        self.unsaved.extend(std::mem::take(&mut self.parts).into_keys());
+    pub(super) fn clear(&mut self, prefix: &str) {
+        let removed = self.parts.extract_if(.., |name, _| name_in_table(name, prefix).is_some());
+        self.unsaved.extend(removed.map(|(name, _)| name));
     }
 
     pub(super) fn save(&mut self, broker: &dyn Broker) -> cli::Result<()> {
@@ -45,4 +55,9 @@ impl SeenKeys {
         }
         Ok(())
     }
+}
+
+/// Returns the name of a part without its prefix; `None` if it belongs to another table.
+fn name_in_table<'a>(name: &'a str, prefix: &str) -> Option<&'a str> {
+    name.strip_prefix(prefix).filter(|rest| !rest.contains('/'))
 }
