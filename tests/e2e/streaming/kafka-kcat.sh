@@ -109,6 +109,8 @@ proved "a message that the brokers refuse is reported with the setting to change
 expect 0 relay --raw --from topic:K --until end --reject raw.rejected
 [ "$(jq -s length raw.rejected)" = 1 ] || fail "the tombstone was not rejected"
 jq_check -s '.[0].row.key == "gone"' raw.rejected >/dev/null || fail "the tombstone was not rejected as a whole message"
+expect 0 relay --raw --key id --to topic:M --reject raw.rejected <<<'{"no":"id"}'
+jq_check -s 'length == 2 and .[0].row.key == "gone"' raw.rejected >/dev/null || fail "a run has removed the rejected messages of the one before"
 expect 2 relay --raw --from topic:K --until end
 assert_stderr "a tombstone has no line"
 proved "with --raw, a tombstone is rejected as a whole message"

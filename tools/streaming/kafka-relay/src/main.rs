@@ -126,7 +126,7 @@
 //! # Bad messages
 //! Bad messages end the run with status 2: lines that are not messages, values without the key field,
 //! messages larger than `--max-bytes`, and with `--raw`, values that do not fit on a line. With `--reject`,
-//! they are written to a file with the reason, or to a topic with the reason in the header `error`, and the
+//! they are added to a file with the reason, or to a topic with the reason in the header `error`, and the
 //! run continues. Of messages that are too large, the topic gets the first kilobyte. `--max-bytes` must not
 //! exceed the limits of the brokers (`message.max.bytes`) and the topic (`max.message.bytes`).
 //!

@@ -34,7 +34,7 @@ impl Rejects {
         Ok(match target {
             None => Self::None,
             Some(RejectTarget::Topic(name)) => Self::Topic(name.clone()),
-            Some(RejectTarget::File(path)) => Self::File(cli::RejectWriter::create(path)?),
+            Some(RejectTarget::File(path)) => Self::File(cli::RejectWriter::append(path)?),
         })
     }
 
