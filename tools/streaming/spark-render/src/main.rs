@@ -118,14 +118,14 @@
 //! and when a quarter of a table has changed. The checkpoint keeps the old version of a row for up to a day.
 //!
 //! # Text and numbers
-//! db-capture(1) names the collation of each column. Where Spark cannot compute what the database would, the plan and the job refuse
+//! db-capture(1) and nifi-flow(1) name the collation of each column. Where Spark cannot compute what the database would, the plan and the job refuse
 //! the query, and name the column. `COLLATE` and one of Spark's collations then says what you want instead.
 //!
 //! - `MySQL`, a collation that ignores case: `=`, `IN`, joins, `GROUP BY` and `DISTINCT` work, but no order and no search such as
 //!   `LIKE`. The job stops at a character that Spark would compare otherwise; it takes ASCII, accents, Greek, Russian, Han and
 //!   Hangul, but no emoji, no ligature or stroked letter, and in `general_ci` no sharp s. The collations of single languages are refused
 //! - PostgreSQL, a locale other than C, or an enum: all works but the order. `char(N)` and `citext` can be compared, but not searched
-//! - lookups are compared like the other tables; the messages of NiFi and of other programs, and events, by their bytes
+//! - lookups are compared like the other tables; the messages of other programs and of NiFi's other drivers, and events, by their bytes
 //!
 //! A `numeric` without a declared scale gets that of its values, and at least 9. Sums and products are exact, or the job fails at
 //! 38 digits. The dialect is Spark's: `/` of whole numbers and their `avg` are doubles, and a quotient may end at another digit.

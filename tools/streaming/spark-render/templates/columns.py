@@ -58,6 +58,19 @@ def column_types(name: str, header: str) -> dict[str, str]:
     return types
 
 
+def column_collations(name: str, header: str | None) -> dict[str, str]:
+    """Reads the collations in the header of an input. NiFi's are from before the cleaning."""
+    described = json.loads(header or "{}")
+    collations: dict[str, str] = described.get("collations", {})
+    if "fields" not in described:
+        return collations
+
+    for verb, names in STEP["from"][name].get("edits", []):
+        if verb != "add":
+            collations = edit_columns(collations, "drop" if verb == "set" else verb, names)
+    return collations
+
+
 def spark_notation(types: dict[str, str], scales: dict[str, int]) -> str:
     types = types | {column: f"decimal(38,{scales.get(column, DEFAULT_SCALE)})" for column, kind in types.items() if kind == UNBOUNDED}
     return ", ".join(f'`{column.replace("`", "``")}` {kind}' for column, kind in types.items())

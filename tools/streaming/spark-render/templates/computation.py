@@ -1,8 +1,7 @@
-import json
 import re
 from typing import Any
 
-from columns import UNBOUNDED, column_types, columns_header, spark_notation
+from columns import UNBOUNDED, column_collations, column_types, columns_header, spark_notation
 from common import NAME
 from comparisons import TextRules, as_probe, check_products, unlike_letter, with_collations
 from increments import Shape
@@ -93,7 +92,7 @@ class Computation:
 
         collations = {}
         for name, table in self.plain.items():
-            known = json.loads(headers[name] or "{}").get("collations", {})
+            known = column_collations(name, headers[name])
             collations[name] = {column: known[column] for column in texts_of(table) & known.keys()}
         if not any(collations.values()):
             return None
