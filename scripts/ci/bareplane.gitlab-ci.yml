@@ -1,7 +1,7 @@
 # GitLab CI job templates that interpret the commands' exit statuses (bareplane(7)).
 #
 #   include: {project: platform/bareplane, file: scripts/ci/bareplane.gitlab-ci.yml}
-#   variables: {BAREPLANE_IMAGE: "registry.lan/bareplane-ci:0.3.0"}
+#   variables: {BAREPLANE_IMAGE: "registry.lan/bareplane-ci:0.4.0"}
 #   gate:
 #     extends: .bareplane-image                     # status 1 fails the job
 #     script: ["junit-gate '**/target/*-reports'"]

@@ -25,7 +25,7 @@ short_usage() {
 }
 
 # The release of the flows. `cargo xtask lint` compares it with Cargo.toml.
-RELEASE=0.3.0
+RELEASE=0.4.0
 print_version() { echo "${0##*/} $RELEASE" || true; }
 
 # platform_value FILE PATH OPTION: prints a value of the platform document, which stands in for the option.

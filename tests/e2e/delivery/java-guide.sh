@@ -91,12 +91,12 @@ for system in jenkins gitlab; do
   proved "$system: the pushed commit runs as $digest"
 done
 DOCKER_CONFIG=$WORK expect 0 docker run --rm --network none --entrypoint java "$REGISTRY/shop/basket@$digest" --dry-run -jar /app/app.jar
-expect 0 docker run --rm --network none --user 4242 --env HOME=/tmp registry.lan/bareplane-ci:0.3.0 ssh -G git.lan
+expect 0 docker run --rm --network none --user 4242 --env HOME=/tmp registry.lan/bareplane-ci:0.4.0 ssh -G git.lan
 proved "Docker runs the application's image, and ssh works without an account"
 
 create_repository tool
 printf 'FROM debian:12-slim\nRUN useradd app\n' >tool/Dockerfile
-printf 'workspace: fresh\nstages:\n  - name: image\n    image: registry.lan/bareplane-ci:0.3.0\n    run: [git status, img-build -o oci:out:1 .]\n' >tool/ci.yaml
+printf 'workspace: fresh\nstages:\n  - name: image\n    image: registry.lan/bareplane-ci:0.4.0\n    run: [git status, img-build -o oci:out:1 .]\n' >tool/ci.yaml
 render tool && commit_and_push tool "it needs a builder"
 for system in jenkins gitlab; do
   expect 1 run_pipeline $system tool branch:main secrets.json state-of-tool
