@@ -169,7 +169,7 @@ impl Overlap {
     fn window_start(&self, position: &Scalar) -> Result<Scalar> {
         match position {
             Scalar::Int(number) => {
-                let (_, unit) = time::unix_to_micros(*number);
+                let (_, unit) = time::unix_to_micros(*number).ok_or_else(|| not_a_time_error(position))?;
                 Ok(Scalar::Int(number.saturating_sub(self.window_us / unit)))
             }
             #[expect(clippy::cast_precision_loss, reason = "a span; the position is no more exact")]
@@ -358,7 +358,9 @@ fn hash_line(line: &[u8]) -> u128 {
 
 fn cursor_micros(cursor: &Scalar) -> Result<i64> {
     match cursor {
-        Scalar::Int(number) => Ok(time::unix_to_micros(*number).0),
+        Scalar::Int(number) => {
+            time::unix_to_micros(*number).map(|(micros, _)| micros).ok_or_else(|| not_a_time_error(cursor))
+        }
         #[expect(clippy::cast_possible_truncation, reason = "saturates")]
         Scalar::Real(number) => Ok((number * 1e6) as i64),
         Scalar::Text(text) => TextTimestamp::parse(text)
@@ -370,7 +372,7 @@ fn cursor_micros(cursor: &Scalar) -> Result<i64> {
 
 fn not_a_time_error(cursor: &Scalar) -> Error {
     Error::invalid(format!("an overlap needs a time, but the cursor's first column has `{cursor}`"))
-        .with_hint("a time is RFC 3339 text, YYYY-MM-DD HH:MM:SS, or a number since 1970")
+        .with_hint("a time is RFC 3339 text, YYYY-MM-DD HH:MM:SS, or seconds, milliseconds or microseconds since 1970")
 }
 
 fn too_many_rows_error(hint: &str) -> Error {

@@ -125,14 +125,15 @@ pub(crate) fn rfc3339(micros: i64) -> String {
 }
 
 /// Converts a Unix time to microseconds, and also returns the microseconds per unit. The unit is seconds
-/// below 10^11, milliseconds below 10^14, and otherwise microseconds.
-pub(crate) fn unix_to_micros(number: i64) -> (i64, i64) {
+/// below 10^11, milliseconds below 10^14, and microseconds below 10^17. A larger number is no such time.
+pub(crate) fn unix_to_micros(number: i64) -> Option<(i64, i64)> {
     let micros_per_unit = match number.unsigned_abs() {
         0..100_000_000_000 => 1_000_000,
         100_000_000_000..100_000_000_000_000 => 1000,
-        _ => 1,
+        100_000_000_000_000..100_000_000_000_000_000 => 1,
+        _ => return None,
     };
-    (number.saturating_mul(micros_per_unit), micros_per_unit)
+    Some((number * micros_per_unit, micros_per_unit))
 }
 
 #[cfg(test)]
@@ -173,9 +174,10 @@ mod tests {
 
     #[test]
     fn infers_the_unit_from_the_magnitude() {
-        assert_eq!(unix_to_micros(1_767_225_600), (1_767_225_600_000_000, 1_000_000));
-        assert_eq!(unix_to_micros(1_767_225_600_000), (1_767_225_600_000_000, 1000));
-        assert_eq!(unix_to_micros(1_767_225_600_000_000), (1_767_225_600_000_000, 1));
+        assert_eq!(unix_to_micros(1_767_225_600), Some((1_767_225_600_000_000, 1_000_000)));
+        assert_eq!(unix_to_micros(1_767_225_600_000), Some((1_767_225_600_000_000, 1000)));
+        assert_eq!(unix_to_micros(1_767_225_600_000_000), Some((1_767_225_600_000_000, 1)));
+        assert_eq!(unix_to_micros(1_767_225_600_000_000_000), None);
     }
 
     proptest! {
