@@ -5,7 +5,7 @@
 # Needs: need_previous_release, need_elastic_users
 # Shares: elastic
 . "$(dirname "$0")/../lib.sh"
-uses previous-release elastic
+uses previous-release databases elastic
 { need_previous_release && need_elastic_users; } || skip "a component is missing"
 trap 'status=$?; elastic_down "$WORK"; end_test $status' EXIT
 elastic_shared "$WORK"
@@ -59,5 +59,5 @@ read_logs() {
   (ulimit -n "$1" && log-tail --state quiet.state --until end 'quiet/*.log') | wc -l
 }
 both 0 read_logs 1024 300
-differ 3 0 "quiet logs hold no open file" read_logs 256 10
-proved "many quiet logs differ only as intended"
+both 0 read_logs 256 10
+proved "the state of many quiet logs continues under a lower limit on open files"
