@@ -27,7 +27,9 @@ pub(crate) fn bind(plan: LogicalPlan, values: &BTreeMap<String, String>) -> Resu
 fn parse_scalar(text: &str, data_type: Option<&DataType>) -> std::result::Result<ScalarValue, &'static str> {
     match data_type {
         Some(number) if number.is_numeric() => self::parse_number(text).ok_or("a number"),
-        Some(DataType::Timestamp(..)) => parse_timestamp(text).ok_or("a time such as 2026-01-31T12:00:00Z"),
+        Some(DataType::Timestamp(..)) => {
+            parse_timestamp(text).ok_or("a time such as 2026-01-31T12:00:00Z, in whole microseconds")
+        }
         Some(DataType::Date32 | DataType::Date64) => {
             let day = time::parse_days(text).map(|days| ScalarValue::Date32(Some(days)));
             day.or_else(|| parse_timestamp(text)).ok_or("a day such as 2026-01-31")
@@ -39,7 +41,12 @@ fn parse_scalar(text: &str, data_type: Option<&DataType>) -> std::result::Result
     }
 }
 
+/// Parses a time or a day. A lake has microseconds, and a finer time would be rounded to that of other rows.
 fn parse_timestamp(text: &str) -> Option<ScalarValue> {
+    if time::has_submicrosecond_digits(text) {
+        return None;
+    }
+
     let micros = time::parse_micros(text)
         .or_else(|| time::parse_days(text).map(|days| i64::from(days) * time::MICROS_PER_DAY));
     micros.map(|micros| ScalarValue::TimestampMicrosecond(Some(micros), Some("UTC".into())))
@@ -94,6 +101,7 @@ mod tests {
             ("1.234.567", DataType::Decimal128(18, 2)),
             ("inf", DataType::Float64),
             ("soon", utc_timestamp()),
+            ("2026-01-31T00:00:00.000000500Z", utc_timestamp()),
             ("1", DataType::Boolean),
         ] {
             assert!(parse_scalar(text, Some(&data_type)).is_err(), "{text}");
