@@ -106,15 +106,16 @@ for name in redis cluster mongo dynamodb; do
   use $name ties
   quiet=(nosql-put "${put[@]:2}" --version-field at)
   balance() { printf '{"n":%s,"id":1,"at":"2026-03-02T10:00:00Z"}\n' "$@"; }
-  expect 0 "${quiet[@]}" < <(balance 100.50 40)
-  assert_stderr "1 rows were not written"
-  expect 0 "${quiet[@]}" < <(balance 40)
-  assert_stderr "1 rows were not written"
+  expect 2 "${quiet[@]}" < <(balance 100.50 40)
+  assert_stderr "line 2: .*another row of the same version"
+  expect 0 "${quiet[@]}" --reject "$name.ties" < <(balance 40 100.50)
+  assert_stderr "2 in = .* 1 there already .* 1 rejected"
+  jq_check -s 'length == 1 and .[0].line == 1' "$name.ties" || fail "the row that has lost the tie is not kept"
   expect 0 "${quiet[@]}" < <(balance 100.50 100.50)
   [ ! -s "$ERR" ] || fail "a repeated row gets a message"
   expect 0 "${quiet[@]}" --reject rejected < <(echo '{"id":2,"at":"02.03.2026"}')
   assert_stderr "1 in = .* 1 rejected"
-  proved "$name: rows that tie with another, and rejected rows, are counted in a message"
+  proved "$name: a row that ties with another is a bad row, and rejected rows are counted in a message"
 done
 
 # Every run stores its latest position under the same key.

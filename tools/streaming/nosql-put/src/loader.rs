@@ -6,7 +6,7 @@
 //! 2. A change waits in the merger, which compares positions in the source's log.
 //! 3. A row with a stamp (see `tracking`) waits in `stamped`, and is compared with the stored item after a read.
 //!
-//! Two different rows with the same key and version are a tie. The store keeps the first.
+//! Two different rows with the same key and version are a tie. The store keeps the first, and the other is rejected.
 
 mod messages;
 
@@ -33,7 +33,7 @@ use crate::store::{PutOutcomes, Store, find_ties};
 
 pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// The size of the items that a step sends before it looks for ties among them.
+/// The size of the items that are sent before ties are looked for among them.
 const MAX_UNCHECKED_BYTES: usize = 8 << 20;
 
 #[derive(Clone, Debug, Default)]
@@ -57,15 +57,8 @@ impl Counts {
 
     /// Prints the counts: always if a row went to the reject file, and otherwise with `-v`.
     pub(crate) fn log(&self, has_reject_file: bool) {
-        let PutOutcomes { written, deleted, unchanged, tied, stale, .. } = &self.outcomes;
+        let PutOutcomes { written, deleted, unchanged, stale, .. } = &self.outcomes;
         let Self { read_rows, rejected_rows, .. } = self;
-        if *tied > 0 {
-            cli::warn_with_hint(
-                format!("{tied} rows were not written: their key has another row with the same version"),
-                "use a version that grows with every change, such as a counter",
-            );
-        }
-
         if self.substituted_rows > 0 && has_reject_file {
             cli::warn(format!(
                 "{} rows have a substitute; their originals are among the bad rows",
@@ -147,7 +140,7 @@ pub(crate) struct Loader<'a> {
     rejects: Rejects,
     batch: Vec<Item>,
     batch_bytes: usize,
-    /// The items that a step has sent since it last looked for ties.
+    /// The items that were sent since the last search for ties.
     unchecked: Vec<Item>,
     unchecked_bytes: usize,
     /// The table's state if its items have stamps, and the items that wait to be compared with the stored ones.
@@ -561,9 +554,7 @@ impl<'a> Loader<'a> {
         if !self.batch.is_empty() {
             self.check_collisions()?;
             let items = std::mem::replace(&mut self.batch, Vec::with_capacity(self.store.batch_size()));
-            if self.source.is_step {
-                self.unchecked.extend_from_slice(&items);
-            }
+            self.unchecked.extend_from_slice(&items);
             self.store.put(items, &mut self.counts.outcomes)?;
         }
 
@@ -573,31 +564,28 @@ impl<'a> Loader<'a> {
         self.drain_rejected()
     }
 
-    /// Waits until the store has confirmed the items, and handles ties. A step rejects each row that has lost a tie.
-    /// Any other run fails if the versions are offsets, and otherwise only counts the ties.
+    /// Waits until the store has confirmed the items, and rejects each row that has lost a tie.
     fn confirm_items(&mut self) -> cli::Result<()> {
         self.store.flush(&mut self.counts.outcomes)?;
         let items = std::mem::take(&mut self.unchecked);
         self.unchecked_bytes = 0;
-        if self.counts.outcomes.tied == 0 {
+        let count = std::mem::take(&mut self.counts.outcomes.tied);
+        if count == 0 {
             return Ok(());
         }
 
-        if self.source.is_step {
-            self.counts.outcomes.tied = 0;
-            for item in find_ties(self.store, &items)? {
-                self.counts.outcomes.unchanged = self.counts.outcomes.unchanged.saturating_sub(1);
-                let reason = "this key has another row of the same version";
-                self.rejects.reject_item(item, RowError::field(self.parser.pk_path(), "version", reason))?;
-            }
-        } else if !self.parser.has_version_field() {
-            let count = std::mem::take(&mut self.counts.outcomes.tied);
+        if !self.source.is_step && !self.parser.has_version_field() {
             let reason =
                 format!("{count} rows were not written: their key has another row from the same offset");
             return Err(Error::invalid(&self.rejects.context, reason)
                 .hint("it came from another partition or topic; use --version-field, or another --table"));
         }
 
+        for item in find_ties(self.store, &items)? {
+            self.counts.outcomes.unchanged = self.counts.outcomes.unchanged.saturating_sub(1);
+            let reason = "this key has another row of the same version";
+            self.rejects.reject_item(item, RowError::field(self.parser.pk_path(), "version", reason))?;
+        }
         Ok(())
     }
 
