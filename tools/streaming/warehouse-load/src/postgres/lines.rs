@@ -15,6 +15,7 @@ use super::changes::ChangeDatabase;
 use super::copier::{CopySummary, RowCopier};
 use super::input::read_lines;
 use super::loader::{LoadIdentity, Loader, ReadRows};
+use super::loss::Loss;
 use crate::changes::{ChangeLoader, Failure, is_change};
 use crate::lake_source::add_counts;
 
@@ -177,16 +178,21 @@ impl<'a, 'b> Sink<'a, 'b> {
         should_apply: bool,
     ) -> cli::Result<Self> {
         let is_flattened = FlattenedFilter::new(loader).is_some_and(|filter| filter.matches(line));
-        if !is_flattened && !is_change(line, |name| loader.takes_field(name)) {
-            return Ok(Self::Rows(Box::new(RowCopier::new(loader, identity, should_apply))));
-        }
-        if let Some(batch) = &loader.batch
-            && !starts_anew(line)
+        let is_plain = !is_flattened && !is_change(line, |name| loader.takes_field(name));
+
+        // A table of plain rows may be emptied on purpose, but nobody restores it in order to lose some.
+        let needs_earlier_batches =
+            if is_plain { loader.loss == Some(Loss::Some) } else { !starts_anew(line) };
+        if needs_earlier_batches
+            && let Some(batch) = &loader.batch
             && let Some(held_number) = loader.find_gap()?
         {
             batch.check_follows(held_number, &format!("loading {batch} into {}", loader.table_name()))?;
         }
 
+        if is_plain {
+            return Ok(Self::Rows(Box::new(RowCopier::new(loader, identity, should_apply))));
+        }
         Ok(Self::Changes(Box::new(change_loader(loader, identity, should_apply)?)))
     }
 
