@@ -77,6 +77,9 @@ pub trait Target {
     /// Rejects a record that cannot be applied.
     fn reject(&mut self, line: &Line, error: RowError) -> Result<(), Self::Error>;
 
+    /// Ends the run because the target may have rows that the source has deleted, unless the user accepts gaps.
+    fn check_gap(&mut self, reason: &str, hint: &str) -> Result<(), Self::Error>;
+
     /// Warns that the target may now differ from the source.
     fn warn(&mut self, message: &str, hint: &str);
 }

@@ -213,9 +213,13 @@ impl<K: Clone + Eq + Hash> Merger<K> {
 
         let mut has_new_snapshot = false;
         let records = self.take_records();
+        let has_truncate = records.iter().any(|record| matches!(record, Record::Truncate(..)));
         let former_latest = state.latest.clone();
         for change in records.iter().filter_map(Record::as_change) {
             if change.kind == Kind::Snapshot && state.record_snapshot(&change.position) {
+                if !has_truncate {
+                    check_new_snapshot(target, change, &state)?;
+                }
                 self.new_snapshot = Some(change.position.clone());
                 has_new_snapshot = true;
             } else if change.kind == (Kind::Log { is_unique: true }) {
@@ -249,11 +253,6 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             target.warn(
                 "the source's new snapshot is older than changes in the target, whose rows stay there",
                 "if it comes from another server, empty the target and send it again",
-            );
-        } else if !state.has_truncated_before(snapshot) {
-            target.warn(
-                "the source has sent a new snapshot without a truncate: rows that it no longer has stay in the target",
-                "db-extract --resnapshot replaces all rows",
             );
         }
 
@@ -416,6 +415,32 @@ impl<K> Record<K> {
     pub(crate) fn as_change(&self) -> Option<&Change<K>> {
         if let Self::Change(change) = self { Some(change) } else { None }
     }
+}
+
+/// Refuses the first row of a further snapshot, unless a truncate has removed the earlier rows. The snapshot does not
+/// name the rows that were deleted before it. They cannot be inferred either: Debezium may snapshot a part of a table.
+fn check_new_snapshot<T: Target>(
+    target: &mut T,
+    row: &Change<T::Key>,
+    state: &State,
+) -> Result<(), T::Error> {
+    if state.has_truncated_before(&row.position) {
+        return Ok(());
+    }
+
+    let reason =
+        "the source has started another snapshot, which does not name the rows that were deleted before it";
+    if row.position.has_time() {
+        return target.check_gap(reason, "if Debezium reads the whole table, empty the target first");
+    }
+
+    // In a topic, the truncate of db-extract may still arrive by another partition.
+    let hint = "db-extract --resnapshot replaces all rows";
+    if Position::from_message(&row.line.text).is_message_offset() {
+        target.warn(reason, hint);
+        return Ok(());
+    }
+    target.check_gap(reason, hint)
 }
 
 fn rejection(outcome: &Outcome) -> Option<RowError> {

@@ -17,6 +17,7 @@ struct Memory {
     writes_left: Option<usize>,
     rejected: Vec<String>,
     warnings: usize,
+    accepts_gaps: bool,
 }
 
 struct Crash;
@@ -118,6 +119,10 @@ impl Target for Memory {
     fn reject(&mut self, _: &Line, error: RowError) -> Result<(), Crash> {
         self.rejected.push(error.message);
         Ok(())
+    }
+
+    fn check_gap(&mut self, _: &str, _: &str) -> Result<(), Crash> {
+        if self.accepts_gaps { Ok(()) } else { Err(Crash) }
     }
 
     fn warn(&mut self, _: &str, _: &str) {
@@ -265,13 +270,33 @@ fn a_second_snapshot_replaces_all_rows_only_after_a_truncate() {
     let second = record("r", 5, None, row(2, 2));
     let target = Memory::loaded(&[&first[..], &[truncate, second.clone()]].concat(), 1);
     assert_eq!((target.rows(), target.warnings), (BTreeMap::from([(2, row(2, 2))]), 0));
-    let target = Memory::loaded(&[&first[..], &[second]].concat(), 1);
-    assert_eq!((target.rows().len(), target.warnings), (2, 1));
+    assert!(Memory::loaded(&first, 1).load(&[second], 1).is_err());
+}
+
+#[test]
+fn a_second_snapshot_of_debezium_changes_nothing_until_gaps_are_accepted() {
+    let read = |lsn: u64, row: Value| json!({"op": "r", "after": row, "source": {"lsn": lsn, "ts_ms": lsn}});
+    let first = [read(1, row(1, 1)), read(1, row(2, 1))];
+    let second = [read(5, row(2, 2))];
+    let mut target = Memory::loaded(&first, 1);
+
+    assert!(target.load(&first, 1).is_ok(), "a replay is no new snapshot");
+    for _ in 0..2 {
+        assert!(target.load(&second, 1).is_err());
+        assert_eq!(target.rows(), BTreeMap::from([(1, row(1, 1)), (2, row(2, 1))]));
+    }
+
+    target.accepts_gaps = true;
+    assert!(target.load(&second, 1).is_ok());
+    target.accepts_gaps = false;
+    assert!(target.load(&[read(5, row(3, 2))], 1).is_ok(), "a snapshot is accepted once");
+    assert_eq!(target.rows(), BTreeMap::from([(1, row(1, 1)), (2, row(2, 2)), (3, row(3, 2))]));
 }
 
 #[test]
 fn a_snapshot_from_a_server_with_a_shorter_log_is_rejected() {
-    let target = Memory::loaded(&[record("r", 9, None, row(1, 1)), record("r", 2, None, row(1, 2))], 1);
+    let mut target = Memory { accepts_gaps: true, ..Memory::default() };
+    assert!(target.load(&[record("r", 9, None, row(1, 1)), record("r", 2, None, row(1, 2))], 1).is_ok());
     assert!(target.rejected[0].contains("another server's log"), "{:?}", target.rejected);
 }
 

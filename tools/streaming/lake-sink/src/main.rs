@@ -165,6 +165,9 @@
 //! would become one. So it does when Debezium's messages get another key. Without any key, the rows of inserts are
 //! appended, and an update or a delete is refused.
 //!
+//! A second snapshot of Debezium does not name the rows that were deleted before it, so it ends the run. If it is of the
+//! whole table, delete the rows of the copy with a query engine. Then run once with `--accept-gap`.
+//!
 //! Old rows become position deletes. To find them, each commit reads the key columns of the files whose range of
 //! the first key column has a changed value. The
 //! position of each row is in a column that other engines do not show, and lose if they rewrite the row. Those of about

@@ -468,6 +468,10 @@ impl Target for StoreTarget<'_> {
         self.rejects.reject(line.number, &line.text, line.text.len() as u64, error)
     }
 
+    fn check_gap(&mut self, reason: &str, hint: &str) -> cli::Result<()> {
+        cli::check_gap(&self.rejects.context, reason, hint)
+    }
+
     fn warn(&mut self, message: &str, hint: &str) {
         cli::warn_with_hint(message, hint);
     }

@@ -13,8 +13,8 @@
 //! # Versions
 //! `--version-field FIELD` names the version of a row: a whole number up to 2^64, or an RFC 3339 time. With
 //! `--messages`, each line is a Kafka message as kafka-relay(1) prints it. Its value is the row, and its
-//! offset is the version, unless you use `--version-field`. Of two different rows with the same
-//! `--version-field`, the first is kept, and a message counts the others.
+//! offset is the version, unless you use `--version-field`. Times count to the microsecond. Of two different rows with the
+//! same key and version, the first is kept, and the other is a bad row.
 //!
 //! Offsets compare only within a partition. If a message's key does not keep the rows of `--pk` together, each row stores
 //! where it came from, as `pos` or `_pos`, and one from another partition or topic is a bad row. Use `--version-field` if
@@ -50,6 +50,9 @@
 //! record does not name the rows. A truncate reads all keys of the table; let only one run write to the table at a
 //! time. The key `%bareplane-state` holds the positions of the last change and truncate, and looks like a deleted
 //! row.
+//!
+//! A second snapshot of Debezium does not name the rows that were deleted before it, so it ends the run. If it is of the
+//! whole table, remove all keys first. Otherwise, run once with `BAREPLANE_ACCEPT_GAPS=1`.
 //!
 //! The log of another server may have lower positions. Debezium's changes are then ordered by their time. One of
 //! db-extract(1) is a bad row: first remove all keys.
@@ -164,8 +167,8 @@
 //! earlier rows are written. With `--reject FILE`, it is written to FILE instead, and the run continues.
 //! A message then gives the counts. After a crash, FILE may contain a row twice.
 //!
-//! With `--pipeline` and `--messages`, bad rows go to `TOPIC.reject`, and the run continues. So does a row that ties with
-//! another one. kafka-lag(1) then raises an alarm, until a snapshot is whole that has none.
+//! With `--pipeline` and `--messages`, bad rows go to `TOPIC.reject`, and the run continues. kafka-lag(1) then raises an
+//! alarm, until a snapshot is whole that has none.
 //!
 //! # Waiting
 //! If the store is loading, busy, throttling or failing over, requests are retried after 50 ms, 100 ms, … up to

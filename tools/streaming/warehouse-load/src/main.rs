@@ -50,6 +50,9 @@
 //! sets such a value but arrives after that update, or if it has no key. So is the truncate of a partition, since the
 //! record does not name the rows.
 //!
+//! A second snapshot of Debezium does not name the rows that were deleted before it, so it ends the run. If it is of the
+//! whole table, empty the target first. Otherwise, run once with `BAREPLANE_ACCEPT_GAPS=1`.
+//!
 //! The log of another server may have lower positions. Debezium's changes are then ordered by their time. One of
 //! db-extract(1) is a bad row: first empty the table, whose positions are then forgotten.
 //!
@@ -96,8 +99,9 @@
 //! `table_replaced` if rows are missing. A restore after `DELETE` looks like the work of another job, so it is noticed
 //! only in the copy of a table, by missing rows. In Redshift, empty a restored table, and load it again.
 //!
-//! Under `--into`, change records are refused if the table lacks earlier batches, until `db-extract --resnapshot`
-//! sends all rows again. `BAREPLANE_ACCEPT_GAPS=1` continues without them, and skips changes that need a missing row.
+//! Under `--into`, change records are refused if the table lacks earlier batches, and so are plain rows if it was
+//! restored, until `db-extract --resnapshot` sends all rows again. `BAREPLANE_ACCEPT_GAPS=1` continues without them, and
+//! skips changes that need a missing row.
 //!
 //! # Lakes
 //! `--lake URL --topic P` keeps the table equal to that Iceberg table of lake-sink(1). Appended rows are appended, and in

@@ -20,6 +20,7 @@ pub(super) struct TableTarget {
     pub(super) relevant_deletions: Vec<String>,
     /// Whether the input has one order, so that no change from before a truncate can follow it.
     pub(super) is_ordered: bool,
+    accepts_gaps: bool,
     /// The records that the merger has rejected, and the caller has not taken yet.
     pub(super) rejected: Vec<(Line, RowError)>,
 }
@@ -40,8 +41,15 @@ fn may_replace(base: Option<&str>, stored: &str) -> bool {
 }
 
 impl TableTarget {
-    pub(super) fn new(table: TableWriter) -> Self {
-        Self { table, progress: None, relevant_deletions: Vec::new(), is_ordered: true, rejected: Vec::new() }
+    pub(super) fn new(table: TableWriter, accepts_gaps: bool) -> Self {
+        Self {
+            table,
+            progress: None,
+            relevant_deletions: Vec::new(),
+            is_ordered: true,
+            accepts_gaps: accepts_gaps || cli::accepts_gaps(),
+            rejected: Vec::new(),
+        }
     }
 
     /// Returns the state and the latest version, and loads them from the table on first use.
@@ -148,6 +156,15 @@ impl Target for TableTarget {
     fn reject(&mut self, line: &Line, error: RowError) -> Result<()> {
         self.rejected.push((line.clone(), error));
         Ok(())
+    }
+
+    fn check_gap(&mut self, reason: &str, hint: &str) -> Result<()> {
+        if self.accepts_gaps {
+            cli::warn(reason);
+            return Ok(());
+        }
+        let hint = format!("{hint}; --accept-gap, or `accept_gaps: true` in the step, keeps them");
+        Err(FailureReason::invalid("gap", reason).hint(hint).into())
     }
 
     fn warn(&mut self, message: &str, hint: &str) {

@@ -89,7 +89,7 @@ pub(super) fn new_decoder<'a>(columns: impl Iterator<Item = &'a str>) -> Decoder
 }
 
 impl TopicWriter {
-    pub(super) fn new(table: TableWriter, declared: SourceColumns) -> Self {
+    pub(super) fn new(table: TableWriter, declared: SourceColumns, accepts_gaps: bool) -> Self {
         let names = || table.schema().columns().iter().map(|column| &*column.name);
         let has_key = table.key().next().is_some();
         Self {
@@ -102,7 +102,7 @@ impl TopicWriter {
             early_merge_bytes: early_merge_bytes(&table),
             stores_wrapper: names().any(|name| name == "payload")
                 && names().all(|name| name == "schema" || name == "payload"),
-            target: TableTarget::new(table),
+            target: TableTarget::new(table, accepts_gaps),
         }
     }
 

@@ -193,6 +193,10 @@ impl<D: Database> Target for Table<D> {
         Ok(self.database.reject(line.number, &line.text, line.text.len() as u64, error)?)
     }
 
+    fn check_gap(&mut self, reason: &str, hint: &str) -> Result<(), Failure> {
+        Ok(cli::check_gap("applying changes", reason, hint)?)
+    }
+
     fn warn(&mut self, message: &str, hint: &str) {
         cli::warn_with_hint(message, hint);
     }

@@ -99,7 +99,7 @@ impl Loader<'_> {
         if let Some(requested) = &job.schema {
             widen_to(&mut writer, requested, &context)?;
         }
-        Ok(TopicWriter::new(writer, declared_columns()?))
+        Ok(TopicWriter::new(writer, declared_columns()?, job.accepts_gaps))
     }
 
     /// Gives a table without a key the one that the source of a row declares, if the row needs one.

@@ -158,7 +158,8 @@ impl Loader<'_> {
         writer.replace(&definition).context(&context)?;
         writer.remove_property(missed_start::PROPERTY);
 
-        self.topics[index].writer = Some(TopicWriter::new(writer, SourceColumns::default()));
+        let accepts_gaps = self.run.job.accepts_gaps;
+        self.topics[index].writer = Some(TopicWriter::new(writer, SourceColumns::default(), accepts_gaps));
         Ok(true)
     }
 
