@@ -29,13 +29,19 @@ mend_kafka() { kafka_start "$WORK/kafka" 1; }
 break_database() { postgres_stop "$WORK/pg" immediate; }
 mend_database() { postgres_start "$WORK/pg"; }
 
-# Applies the document, with a backup every ten minutes.
+# Applies the document. Its backups keep their default, so only the timer is changed to start one every ten minutes.
 prepare_soak() {
+  local name
   rm -rf "$RESULTS" && mkdir -p "$RESULTS"
   echo "seed $SEED; the records are in $RESULTS"
   set_worker_weights 4
-  edit_document '.cluster.backup += {schedule: "*:0/10", keep: 3}'
   expect 0 cluster-up apply platform.yaml
+  for name in cp1 cp2 cp3; do
+    printf '[Timer]\nOnCalendar=*:0/10\nRandomizedDelaySec=0\n' | hosts exec $name sh -ec '
+      mkdir -p /etc/systemd/system/bareplane-backup.timer.d
+      cat >/etc/systemd/system/bareplane-backup.timer.d/soak.conf
+      systemctl daemon-reload && systemctl restart bareplane-backup.timer'
+  done
 }
 
 measure_footprint() { python3 "$ROOT/tests/soak/footprint.py" "$CLUSTER_LAB" "$CLUSTER_STATE/disks" "$BAREPLANE_BIN" >"$RESULTS/footprint-$1"; }

@@ -21,6 +21,7 @@ def mail(time, subject):
 
 def problems(name, **records):
     records = {"faults": ["1000 break cable w1", "1400 mend cable w1"], "mails": [], "requests": [], "journal_lines": LINES} | records
+    records.setdefault("logged_lines", LINES + records["journal_lines"])
     with tempfile.TemporaryDirectory() as directory, contextlib.redirect_stdout(io.StringIO()):
         for file, lines in records.items():
             Path(directory, file.replace("_", "-")).write_text("\n".join(lines))
@@ -33,12 +34,28 @@ class Verdicts(unittest.TestCase):
             requests = ["soakline/page/1 ok"] * 2000 + [f"soakline/page/{time} late" for time in times]
             self.assertEqual(problems("page", requests=requests), expected)
 
-    def test_a_line_is_stored_once_or_reported_by_its_own_host(self):
+    def test_a_line_is_stored_once_or_counted_by_its_own_host(self):
         self.assertEqual(problems("logs", stored_lines=LINES), 0)
         self.assertEqual(problems("logs", stored_lines=LINES + LINES[:1]), 1)
-        for host, expected in [("w1", 0), ("w2", 1)]:
-            mails = [mail(1500, f"Problem: {host}: 1 entries of the journal were lost")]
-            self.assertEqual(problems("logs", stored_lines=LINES, journal_lines=["soakline/w1/1200"], mails=mails), expected)
+        lost = ["soakline/w1/1200", "soakline/w1/1201"]
+        for report, expected in [
+            ("w1: 2 entries of the journal were lost", 0),
+            ("w2: 2 entries of the journal were lost", 1),
+            ("w1: 1 entries of the journal were lost", 1),
+            ("w1: entries of the journal may have been lost", 1),
+        ]:
+            mails = [mail(1500, f"Problem: {report}")]
+            self.assertEqual(problems("logs", stored_lines=LINES, journal_lines=lost, mails=mails), expected)
+
+    def test_a_full_disk_excuses_only_lines_that_never_reached_the_log(self):
+        full = {"faults": ["1000 break space w1", "1400 mend space w1"], "stored_lines": LINES, "journal_lines": ["soakline/w1/1200"]}
+        mails = [mail(1100, "Problem: w1: / uses 100 %; new log lines may be lost")]
+        self.assertEqual(problems("logs", **full, mails=mails, logged_lines=LINES), 0)
+        self.assertEqual(problems("logs", **full, mails=mails), 1)
+        self.assertEqual(problems("logs", **full, logged_lines=LINES), 1)
+
+    def test_a_witness_that_sees_nothing_excuses_nothing(self):
+        self.assertEqual(problems("logs", stored_lines=LINES, logged_lines=[]), 1)
 
     def test_an_earlier_problem_that_has_ended_is_no_message(self):
         mails = [mail(500, "Problem: w1 is not ready"), mail(600, "Resolved: w1 is not ready")]

@@ -52,6 +52,15 @@ def time_of(line: str) -> float:
     return float(line.split("/")[2])
 
 
+def source_of(line: str) -> str:
+    return line.split("/")[1]
+
+
+def hosts_of(source: str) -> str:
+    """Returns a pattern for the hosts that log a source's lines. Those of the page may be of either worker."""
+    return "w." if source == "page" else source
+
+
 class Soak:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -92,32 +101,57 @@ class Soak:
             else:
                 yield f"{clock(when)} {result}, beside: {', '.join(map(str, causes))}"
 
-    def loss_report(self, line: str) -> str | None:
-        """Returns why a line may be missing. Those of the page may be of either worker."""
-        when, source = time_of(line), line.split("/")[1]
-        host, logs = ("w.", "pods' logs") if source == "page" else (source, "journal")
+    def reason_not_logged(self, line: str) -> str | None:
+        """Returns the fault that has kept a line from its host's log. People must have been told of a full disk."""
+        when = time_of(line)
         for fault in self.faults:
-            if not re.fullmatch(host, fault.host):
+            if not re.fullmatch(hosts_of(source_of(line)), fault.host):
                 continue
             if fault.kind == "power" and abs(when - fault.start) <= UNWRITTEN_SECONDS:
-                return f"written at the moment of {fault}"
-            reports = f"{fault.host}: .*(new log lines may be|{logs} (were|may have been)) lost"
-            if fault.start - 10 <= when <= fault.end + RECOVERY_SECONDS and self.first_problem(reports, when, fault.end + 900):
-                return f"reported as lost, during {fault}"
+                return f"at the moment of {fault}"
+            if fault.kind == "space" and fault.start - UNWRITTEN_SECONDS <= when <= fault.end + UNWRITTEN_SECONDS:
+                is_too_short = self.watched_seconds(fault) <= alarm_seconds(fault.kind)
+                if is_too_short or self.first_problem(f"{fault.host}: .*new log lines may be lost", fault.start, fault.end + 60):
+                    return f"during {fault}"
         return None
+
+    def counted_loss(self, source: str) -> int:
+        """Returns the entries of a journal, or the bytes of the pods' logs, that the shippers have reported as lost."""
+        unit = "bytes of the pods' logs" if source == "page" else "entries of the journal"
+        pattern = rf"Problem: .*\b{hosts_of(source)}: (\d+) {unit} were lost"
+        return sum(int(match[1]) for mail in self.mails if (match := re.match(pattern, mail.subject)))
 
     def logs(self) -> Iterator[str]:
         written = [line.split()[0] for line in self.read("requests") if line.endswith(" ok")] + self.read("journal-lines")
+        logged = set(self.read("logged-lines"))
         stored = Counter(self.read("stored-lines"))
         print(f"{sum(stored[line] == 1 for line in written)} of {len(written)} log lines are stored once")
-        if len({line.split("/")[1] for line in stored}) != 8:
+        if len(set(map(source_of, stored))) != 8:
             yield "the page or a host has no lines"
+        if unseen := stored.keys() - logged:
+            yield f"the witness has missed {len(unseen)} stored lines, such as {min(unseen)}"
         yield from (f"{line} is stored {count} times" for line, count in stored.items() if count > 1)
-        missing = {line: self.loss_report(line) for line in written if not stored[line]}
-        for reason, count in Counter(filter(None, missing.values())).items():
-            print(f"{count} lines were {reason}")
-        silent = Counter((line.split("/")[1], clock(time_of(line))[:5]) for line, reason in missing.items() if not reason)
-        yield from (f"{count} lines of {source} at {minute} are lost without a report" for (source, minute), count in silent.items())
+
+        missing = [line for line in written if not stored[line]]
+        yield from self.judge_never_logged([line for line in missing if line not in logged])
+        yield from self.judge_not_shipped([line for line in missing if line in logged])
+
+    def judge_never_logged(self, lines: list[str]) -> Iterator[str]:
+        reasons = {line: self.reason_not_logged(line) for line in lines}
+        for reason, count in Counter(filter(None, reasons.values())).items():
+            print(f"{count} lines have never reached their host's log, {reason}")
+        unexplained = Counter((source_of(line), clock(time_of(line))[:5]) for line, reason in reasons.items() if not reason)
+        for (source, minute), count in unexplained.items():
+            yield f"{count} lines of {source} at {minute} have never reached their host's log"
+
+    def judge_not_shipped(self, lines: list[str]) -> Iterator[str]:
+        for source in sorted(set(map(source_of, lines))):
+            own = [line for line in lines if source_of(line) == source]
+            lost = sum(map(len, own)) if source == "page" else len(own)
+            counted = self.counted_loss(source)
+            print(f"{len(own)} lines of {source} were not shipped, the first at {clock(time_of(own[0]))}")
+            if counted < lost:
+                yield f"{source} has lost at least {lost} entries or bytes, but the shipper has counted {counted}"
 
     def watched_seconds(self, fault: Fault) -> float:
         """Returns the longest part of a fault during which Zabbix ran."""
