@@ -86,13 +86,13 @@ def generate_stage(rng: random.Random, name: str, case: Case, is_reached: bool) 
     stage["run"] = run if rng.random() < 0.5 else "\n".join(run)
     options: dict[str, Any] = {"timeout": rng.choice(["90s", "2h"]), "tries": 2, "approval": True, "image": "alpine:3", "deployment": "staging"}
     stage |= {key: value for key, value in options.items() if rng.random() < 0.25}
-    if "deployment" in stage and not stage.keys() & {"branches", "tags"}:
-        stage["branches"] = "**"
     if "image" in stage and rng.random() < 0.5:
         stage["environment"].pop("TOKEN", None)
         stage["run"] = [command for command in run if "TOKEN" in stage.get("secrets", {}) or "printenv TOKEN" not in command]
         stage["services"] = {"db": {"image": "postgres:17", "environment": {"A": rng.choice(VALUES)}}, "queue": "redis:7"}
     condition, refs = rng.choice(CONDITIONS) if rng.random() < 0.35 else ({}, REFS)
+    if "deployment" in stage and not condition:
+        condition = {"branches": "**", "tags": "**"}
     if is_reached and case.ref in refs:
         case.expected[name] = is_passing
     return stage | condition

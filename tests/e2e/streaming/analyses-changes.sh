@@ -48,7 +48,7 @@ edited_columns_and_key() {
 }
 new_column_in_a_snapshot() {
   in_postgres shop 'alter table orders add weight int default 2; update orders set weight = id % 3'
-  edit 's/AS total FROM orders/& WHERE weight > 0/'
+  edit 's/AS total FROM orders/& WHERE weight > 0/; s/amount, email\]/amount, email, weight]/'
 }
 new_column_behind_a_cursor() {
   in_postgres web 'alter table views add seconds int default 7' && change_rows && assert_run
