@@ -90,8 +90,11 @@ class NifiFlow(ChangeCommand):
         }
 
     def omit(self, rng, document):
-        orders = document["sources"][0]
-        return document | {"sources": [{key: value for key, value in orders.items() if key != "columns"} | {"clean": orders["clean"][:1]}]}
+        orders = document["sources"][0] | {"clean": document["sources"][0]["clean"][:1]}
+        # Rules that hide a column require the list of columns.
+        if "drop" not in orders["clean"][0]:
+            del orders["columns"]
+        return document | {"sources": [orders]}
 
     def reset(self):
         for kind, entities in (("process-groups", lambda: children("root").values()), ("parameter-contexts", contexts)):

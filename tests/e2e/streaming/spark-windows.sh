@@ -40,6 +40,7 @@ expect 0 diff <(rows native.M) <(rows spark.M)
 for name in native spark; do
   expect 0 rows $name.H
   assert_records "length == 2 and map(.n) == $(rows native.M | jq -sc 'group_by(.window_start[:13])[:2] | map(map(.n) | add)')"
-  expect 0 kafka-lag $name.yaml
+  expect 1 kafka-lag $name.yaml
+  assert_records 'all(.lag // 0 | . == 0) and map(select(.status == "fail") | [.check, .current]) == [["rows-late", "\([range(7; 2700; 97)] | length) rows"]]'
 done
 proved "both engines have the same $(rows spark.M | wc -l) results, and add up each other's"
