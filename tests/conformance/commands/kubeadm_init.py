@@ -17,7 +17,7 @@ TRACEABLE = NODE_SETTINGS | {
     "api_port": [7443, 8443],
     "endpoint": ["api.east.test", "api.west.test"],
     "apiServer": [
-        *flag("encryption-provider-config", "/etc/kubernetes/pki/a.yaml", "/etc/kubernetes/pki/b.yaml"),
+        *flag("authentication-config", "/etc/kubernetes/pki/a.yaml", "/etc/kubernetes/pki/b.yaml"),
         *flag("enable-admission-plugins", "NodeRestriction,AlwaysPullImages"),
         {"extraVolumes": [{"name": "audit", "hostPath": "/var/log/audit", "mountPath": "/audit", "pathType": "DirectoryOrCreate"}]},
         {"extraEnvs": [{"name": "GOGC", "value": "50"}]},

@@ -99,6 +99,10 @@ assert_stderr "6 in = 0 put + 0 deleted + 6 there already"
 sed 's/"v":1/"v":2/' "$samples/rows.ndjson" | expect 0 put --table earlier --pk id --version-field v
 assert_stderr "6 in = 6 put"
 [ "$(bytes earlier | wc -l)" = 6 ] || fail "an earlier document was not replaced"
+# An update that omits a long value copies it from the stored row, also if it looks like extended JSON.
+jq -nc '{op: "c", after: {id: 1, n: 1, long: {"$numberLong": "5"}}, source: {lsn: 1}}' | expect 0 put --table copied --pk id
+jq -nc '{op: "u", after: {id: 1, n: 2, long: "__debezium_unavailable_value"}, source: {lsn: 2}}' | expect 0 put --table copied --pk id
+bytes copied | grep -q "$(printf '%s' "\$numberLong" | od -An -tx1 | tr -d ' \n')" || fail "the copied value has changed"
 python3 -c 'for key in range(3): print("""{"id":%d,"v":1,"x":"%s"}""" % (key, "x" * (16_776_000 if key == 1 else 3_000_000)))' >large
 expect 0 put --table large --pk id --version-field v --in large
 sed 's/"v":1/"v":2/' large | expect 0 put --table large --pk id --version-field v

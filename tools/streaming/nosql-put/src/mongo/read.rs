@@ -98,8 +98,10 @@ impl Mongo {
             "batchSize": limit,
             "singleBatch": true,
         };
-        let response: FindResponse<Document> =
+        // Deserializing a `Document` would take an object of the row, such as `{"$date": …}`, for extended JSON.
+        let response: FindResponse<RawDocumentBuf> =
             self.call(&command)?.map_err(|reason| Error::invalid(&self.context, reason))?;
-        Ok(response.cursor.first_batch)
+        let documents = response.cursor.first_batch.iter().map(|raw| Document::try_from(&**raw));
+        documents.collect::<Result<_, _>>().map_err(|error| Error::invalid(&self.context, error))
     }
 }
