@@ -35,6 +35,12 @@ impl Release {
         self >= Self::new(2, 3)
     }
 
+    /// Returns whether an imported file may have a higher version than config.toml (containerd/containerd#13939). Earlier
+    /// patches of 2.3 do not start with one, so an unknown patch counts as the first.
+    pub(crate) fn accepts_higher_import(self) -> bool {
+        self >= Self { major: 2, minor: 3, patch: Some(5) }
+    }
+
     pub(crate) fn has_cni_bin_dirs(self) -> bool {
         self >= Self::new(2, 1)
     }

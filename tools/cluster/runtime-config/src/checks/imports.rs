@@ -62,7 +62,7 @@ fn check_file(checker: &mut Checker, index: usize) {
     {
         let reason = format!("containerd {release} does not start: it does not read this version");
         checker.fail(CHECK, &reason, document.get(&["version"])).want(root_version.to_string());
-    } else if version > root_version && release.major >= 2 {
+    } else if version > root_version && release.major >= 2 && !release.accepts_higher_import() {
         // Before 2.3 it decides whether the sections of version 2 are migrated.
         let has_old_section = config.documents[0].get(&["plugins", GRPC_PLUGIN]).is_some();
         let status = if release.migrates_each_file() || (root_version == 2 && has_old_section) {
