@@ -44,19 +44,19 @@ document 'max_pods: 50' 'dns_domain: k8s.test' && assert_refused clusterDomain
 document 'max_pods: 50' 'node_mask: 25' && assert_refused --node-cidr-mask-size
 document 'max_pods: 50' && sed -i s/10.96.0.0/10.97.0.0/ platform.yaml && assert_refused --service-cluster-ip-range
 document '' '' 'etcd: {local: {dataDir: /srv/etcd}}' && assert_refused --data-dir
-document '' '' 'certificatesDir: /srv/pki' && assert_refused k8s-certs
+document 'kubelet_certificates: signed, encryption: off' '' 'certificatesDir: /srv/pki' && assert_refused k8s-certs
 document 'api_server: {flags: {encryption-provider-config: /etc/kubernetes/pki/none.yaml}}' && assert_refused "file is missing"
 proved "networks, the DNS domain and the places of the data are refused, with nothing changed"
 
-add_flag kube-apiserver --profiling=false
+add_flag kube-apiserver --event-ttl=2h
 document 'max_pods: 50'
 expect 1 reconfigure apply
-assert_records 'any(.step == "kubelet") and any(.severity == "high" and (.why | startswith("--profiling")))'
-document 'max_pods: 50, audit: {}' && assert_refused "--profiling is not from the documents"
+assert_records 'any(.step == "kubelet") and any(.severity == "high" and (.why | startswith("--event-ttl")))'
+document 'max_pods: 50, audit: off' && assert_refused "--event-ttl is not from the documents"
 expect 0 reconfigure apply --force
-! grep -q profiling $MANIFESTS/kube-apiserver.yaml || fail "--force has kept the flag"
+! grep -q event-ttl $MANIFESTS/kube-apiserver.yaml || fail "--force has kept the flag"
 cp $MANIFESTS/kube-scheduler.yaml{,.bak}
-document 'max_pods: 50, audit: {}, scheduler: {flags: {v: 2}}' && assert_refused kube-scheduler.yaml.bak
+document 'max_pods: 50, audit: off, scheduler: {flags: {v: 2}}' && assert_refused kube-scheduler.yaml.bak
 proved "a flag set by hand is a finding, and is dropped only with --force"
 
 document
@@ -89,8 +89,8 @@ secret=$(openssl rand -base64 32)
 document "$OWN_FILE" && initialise
 echo "{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration,
   resources: [{resources: [secrets], providers: [{aescbc: {keys: [{name: own, secret: '$secret'}]}}]}]}" >node/etc/kubernetes/pki/own.yaml
-document && assert_refused "lose a provider"
-document 'encryption: {}'
+document 'encryption: off' && assert_refused "lose a provider"
+document
 expect 1 reconfigure apply
 assert_records 'any(.check == "encryption" and .current == "aescbc:own" and .want == "secretbox:key1")'
 { grep -qF "$secret" $KEYS && [ "$(stat -c %a $KEYS)" = 600 ]; } || fail "the key is not taken over privately"
