@@ -42,11 +42,14 @@ pub(crate) fn lock_path(name: &str) -> Result<std::path::PathBuf> {
 impl State {
     /// Reads the state. For another store, all claims are due again.
     pub(crate) fn load(store: &str) -> Result<Self> {
-        let path = Path::new(VOLUME_BACKUPS_DIR).join(FILE);
+        Self::read(&Path::new(VOLUME_BACKUPS_DIR).join(FILE), store)
+    }
+
+    fn read(path: &Path, store: &str) -> Result<Self> {
         let mut owed_hook = None;
         if path.exists() {
             let context = format!("reading {}", path.display());
-            let text = files::read_versioned(&path, VERSION).context(&context)?;
+            let text = files::read_versioned(path, VERSION).context(&context)?;
             let state: Self = serde_json::from_slice(&text).invalid(&context)?;
             if state.store == store {
                 return Ok(state);
@@ -67,5 +70,24 @@ impl State {
 
     pub(crate) fn save(&self) -> Result<()> {
         files::write_state(&Path::new(VOLUME_BACKUPS_DIR).join(FILE), self).context("saving the state")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A worker of tests/e2e/backup/volumes.sh has written the sample, with release 0.4.0.
+    #[test]
+    fn a_stored_state_keeps_its_key_and_its_claims() {
+        let path =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/stored/volume-backups.json");
+        let stored: serde_json::Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+
+        let state = State::read(&path, stored["store"].as_str().unwrap()).unwrap();
+        assert_eq!(serde_json::to_value(state).unwrap(), stored);
+
+        let state = State::read(&path, "s3://other").unwrap();
+        assert!(state.key.is_none() && state.report.claims.is_empty());
     }
 }
