@@ -64,13 +64,9 @@ use_all_commands() {
 version: 1
 name: $1
 kafka: {brokers: ["$2"], security: "file:$WORK/$1"}
-databases:
-  A: {url: "sqlite:a.db"}
 topics:
   $1-V: {partitions: 1, replicas: 1, key: [country], config: {retention.ms: "86400000"}}
   $1-P: {partitions: 1, replicas: 1}
-sources:
-  - {name: a, from: A, table: orders, to: $1-V}
 windows:
   - {name: minutes, from: [$1-V], to: $1-P, time: {field: ts, watermark: 5s}, window: {tumbling: 1m}, by: [country], aggregates: {n: count}}
 END
