@@ -152,6 +152,38 @@ set_price 20
 [ "$(sql 'SELECT price FROM prices')" = 20 ] || fail "a load that the restore has undone was skipped"
 proved "a merge can be repeated after a restore that has lost only updates"
 
+sql 'CREATE TABLE cards(id int PRIMARY KEY)' 'CREATE TABLE cards_copy(id int PRIMARY KEY)' 'INSERT INTO cards VALUES (1)'
+copy_cards() {
+  db-extract --url "$url" --table cards --mode incremental --cursor id --state cards.state "$@" \
+    --into "warehouse-load apply --url $url --table cards_copy --mode merge --key id"
+}
+expect 0 copy_cards
+save_rows cards_copy
+sql 'INSERT INTO cards VALUES (2)' && expect 0 copy_cards
+restore_rows TRUNCATE cards_copy
+sql 'INSERT INTO cards VALUES (3)' && expect 2 copy_cards
+assert_stderr 'lacks the batches'
+expect 0 copy_cards --resnapshot
+[ "$(sql 'TABLE cards_copy ORDER BY id' | xargs)" = '1 2 3' ] || fail "the restored table lacks plain rows"
+proved "plain rows stop at a table that was restored, until the source sends all again"
+
+# snapshot LSN ID…: prints a snapshot of Debezium.
+snapshot() { printf '%s\n' "${@:2}" | jq -c --argjson lsn "$1" '{op: "r", after: {id: .}, source: {$lsn, ts_ms: $lsn}}'; }
+to_table() { warehouse-load apply --url "$url" --table seats --mode merge --key id; }
+to_redis() { nosql-put --store redis --url "redis://127.0.0.1:$(cat redis/redis.port)" --table seats --pk id; }
+to_lake() { lake-sink --lake file:seats --topic T --key id --append; }
+sql 'CREATE TABLE seats(id int PRIMARY KEY)'
+for sink in to_table to_redis to_lake; do
+  expect 0 $sink < <(snapshot 10 1 2)
+  expect 2 $sink < <(snapshot 20 2 3)
+  assert_stderr 'another snapshot'
+done
+sql 'TRUNCATE seats' && redis_do redis FLUSHALL >/dev/null
+for sink in to_table to_redis; do expect 0 $sink < <(snapshot 20 2 3); done
+expect 0 lake-sink --lake file:seats --topic T --append --accept-gap < <(snapshot 20 2 3)
+[ "$(sql 'TABLE seats ORDER BY id' | xargs); $(redis_rows redis seats | jq .id | sort | xargs)" = '2 3; 2 3' ] || fail "a copy has a deleted row"
+proved "a second snapshot of Debezium stops each sink, until its copy is emptied or the gap accepted"
+
 sql 'CREATE TABLE seeded(id int PRIMARY KEY)' 'INSERT INTO seeded VALUES (1)'
 BAREPLANE_BATCH=other-7 expect 0 warehouse-load apply --url "$url" --table seeded --mode merge --key id \
   <<<'{"record":"row_change","op":"c","after":{"id":2},"src":{"lsn":"0/1","seq":1}}'

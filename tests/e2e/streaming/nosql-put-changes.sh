@@ -110,7 +110,7 @@ for name in redis cluster mongo dynamodb; do
   assert_stderr "line 2: .*another row of the same version"
   expect 0 "${quiet[@]}" --reject "$name.ties" < <(balance 40 100.50)
   assert_stderr "2 in = .* 1 there already .* 1 rejected"
-  jq_check -s 'length == 1 and .[0].line == 1' "$name.ties" || fail "the row that has lost the tie is not kept"
+  jq_check -s 'length == 1 and .[0].line == 1' "$name.ties" >/dev/null || fail "the row that has lost the tie is not kept"
   expect 0 "${quiet[@]}" < <(balance 100.50 100.50)
   [ ! -s "$ERR" ] || fail "a repeated row gets a message"
   expect 0 "${quiet[@]}" --reject rejected < <(echo '{"id":2,"at":"02.03.2026"}')
