@@ -58,7 +58,7 @@ topics:
   V: {partitions: 2, replicas: 1, key: [country]}
   P: {partitions: 2, replicas: 1}
 sources:
-  - {name: a, from: A, table: orders, to: V}
+  - {name: a, from: A, table: orders, mode: incremental, cursor: [id], never_edited: true, to: V}
 windows:
   - {name: minutes, from: [V], to: P, time: {field: ts, watermark: 5s}, window: {tumbling: 1m}, by: [country], aggregates: {n: count}}
 END
