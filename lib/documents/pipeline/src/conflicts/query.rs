@@ -32,14 +32,12 @@ impl Graph<'_> {
         match self.kind(&input.topic) {
             // Only the messages of a capture have the key of the row that they change.
             TopicKind::Changes if self.is_table(input) && !self.is_captured(&input.topic) => Some((
-                format!(
-                    "{name} reads columns, but {writer} writes change records, which have them inside the row"
-                ),
+                format!("{name} reads columns, but the change records of {writer} have them inside the row"),
                 "a query applies changes if it reads the topic of a capture, whose `rules` can clean them",
             )),
             _ if self.is_table(input) => None,
             TopicKind::Snapshots => Some((
-                format!("{writer} writes all rows in each run, and {name} would take them for new ones"),
+                format!("each run of {writer} writes all rows, and {name} would take them for new ones"),
                 "read the source's topic as a table: leave out `columns` and `time`",
             )),
             TopicKind::Revisions => Some((

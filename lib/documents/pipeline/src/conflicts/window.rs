@@ -24,7 +24,7 @@ impl Graph<'_> {
         let writer = self.producer_names(topic);
         let (message, hint) = match self.kind(topic) {
             TopicKind::Snapshots if windows.counts_rows() => (
-                format!("{writer} writes all rows in each run, and {name} would count them each time"),
+                format!("each run of {writer} writes all rows, and {name} would count them each time"),
                 "give the source mode: incremental with a cursor on the key, or use a query over the table",
             ),
             TopicKind::Revisions => (
@@ -39,7 +39,7 @@ impl Graph<'_> {
                 let field = windows.input_fields().into_iter().find(|field| !row_change::has_field(field))?;
                 (
                     format!(
-                        "{name} reads {field}, but {writer} writes change records, which have it inside the row"
+                        "{name} reads {field}, but the change records of {writer} have it inside the row"
                     ),
                     "use engine: native, or a query over a capture's table",
                 )
