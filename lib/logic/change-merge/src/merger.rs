@@ -213,11 +213,10 @@ impl<K: Clone + Eq + Hash> Merger<K> {
 
         let mut has_new_snapshot = false;
         let records = self.take_records();
-        let has_truncate = records.iter().any(|record| matches!(record, Record::Truncate(..)));
         let former_latest = state.latest.clone();
         for change in records.iter().filter_map(Record::as_change) {
             if change.kind == Kind::Snapshot && state.record_snapshot(&change.position) {
-                if !has_truncate {
+                if !has_truncate_for(&change.position, &records, &state) {
                     check_new_snapshot(target, change, &state)?;
                 }
                 self.new_snapshot = Some(change.position.clone());
@@ -415,6 +414,16 @@ impl<K> Record<K> {
     pub(crate) fn as_change(&self) -> Option<&Change<K>> {
         if let Self::Change(change) = self { Some(change) } else { None }
     }
+}
+
+/// Whether a truncate among these records removes the rows of all snapshots before this one.
+fn has_truncate_for<K>(snapshot: &Position, records: &[Record<K>], state: &State) -> bool {
+    records.iter().any(|record| {
+        let Record::Truncate(truncate, _) = record else { return false };
+        let mut truncated = state.clone();
+        truncated.record_truncate(&truncate.position);
+        truncated.has_truncated_before(snapshot)
+    })
 }
 
 /// Refuses the first row of a further snapshot, unless a truncate has removed the earlier rows. The snapshot does not

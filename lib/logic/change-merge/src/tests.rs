@@ -270,7 +270,10 @@ fn a_second_snapshot_replaces_all_rows_only_after_a_truncate() {
     let second = record("r", 5, None, row(2, 2));
     let target = Memory::loaded(&[&first[..], &[truncate, second.clone()]].concat(), 1);
     assert_eq!((target.rows(), target.warnings), (BTreeMap::from([(2, row(2, 2))]), 0));
-    assert!(Memory::loaded(&first, 1).load(&[second], 1).is_err());
+    assert!(Memory::loaded(&first, 1).load(std::slice::from_ref(&second), 1).is_err());
+
+    let earlier_truncate = record("t", 0, None, Value::Null);
+    assert!(Memory::loaded(&first, 1).load(&[earlier_truncate, second], 2).is_err());
 }
 
 #[test]

@@ -163,7 +163,9 @@ impl Target for TableTarget {
             cli::warn(reason);
             return Ok(());
         }
-        let hint = format!("{hint}; --accept-gap, or `accept_gaps: true` in the step, keeps them");
+        let hint = format!(
+            "{hint}; to continue with the rows that the table has, use --accept-gap, or `accept_gaps: true` in the step"
+        );
         Err(FailureReason::invalid("gap", reason).hint(hint).into())
     }
 

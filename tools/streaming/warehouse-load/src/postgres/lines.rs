@@ -180,7 +180,7 @@ impl<'a, 'b> Sink<'a, 'b> {
         let is_flattened = FlattenedFilter::new(loader).is_some_and(|filter| filter.matches(line));
         let is_plain = !is_flattened && !is_change(line, |name| loader.takes_field(name));
 
-        // A table of plain rows may be emptied on purpose, but nobody restores it in order to lose some.
+        // Plain rows are checked only after a restore, because another job may empty their table on purpose.
         let needs_earlier_batches =
             if is_plain { loader.loss == Some(Loss::Some) } else { !starts_anew(line) };
         if needs_earlier_batches
